@@ -123,23 +123,47 @@ fn modules_have_no_import_cycles() {
 
 #[test]
 fn former_names_stay_in_compat() {
-    let mut findings = BTreeSet::new();
-    for (name, _, code) in sources() {
-        if name.starts_with("tests/") || name.starts_with("broker/compat/") || name.ends_with("/compat.rs") {
-            continue;
-        }
+    let files = sources().into_iter().filter(|(name, _, code)| shows_former_name(name, code));
+    assert_only_exceptions(
+        "compat",
+        files.map(|(name, ..)| format!("{name}: has a hidden item, or uses one")).collect(),
+    );
+}
 
-        let mut previous = "";
-        for line in code.lines().map(str::trim) {
-            let is_hidden = previous == "#[doc(hidden)]";
-            let is_reexport = is_hidden && line.starts_with("pub use crate::compat::") && line.ends_with("*;");
-            if !is_reexport && (is_hidden || line.contains("compat::")) {
-                findings.insert(format!("{name}: has a hidden item, or uses one"));
-            }
-            previous = line;
-        }
+fn shows_former_name(name: &str, code: &str) -> bool {
+    if name.starts_with("tests/") || name.starts_with("broker/compat/") || name.ends_with("/compat.rs") {
+        return false;
     }
-    assert_only_exceptions("compat", findings.into_iter().collect());
+
+    let mut previous = "";
+    for line in code.lines().map(str::trim) {
+        let is_hidden = previous == "#[doc(hidden)]";
+        let is_reexport = is_hidden && line.starts_with("pub use crate::compat::") && line.ends_with("*;");
+        let is_former = line.contains("compat::") || line == "pub mod compat;" || line.starts_with("#[deprecated");
+        if !is_reexport && (is_hidden || is_former) {
+            return true;
+        }
+        previous = line;
+    }
+    false
+}
+
+#[test]
+fn only_a_hidden_glob_may_lead_to_compat() {
+    assert!(!shows_former_name("a/src/lib.rs", "mod compat;\n#[doc(hidden)]\npub use crate::compat::*;"));
+
+    for fault in [
+        "#[doc(hidden)]\npub fn former() {}",
+        "#[doc(hidden)]\npub use current as former;",
+        "#[doc(hidden)]\npub use crate::compat::Former;",
+        "pub use crate::compat::*;",
+        "fn current() { crate::compat::former() }",
+        "pub mod compat;",
+        "#[deprecated]\npub fn former() {}",
+    ] {
+        assert!(shows_former_name("a/src/lib.rs", fault), "{fault}");
+        assert!(!shows_former_name("a/src/compat.rs", fault), "{fault}");
+    }
 }
 
 #[test]
