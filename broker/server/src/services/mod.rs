@@ -129,3 +129,41 @@ impl fmt::Display for Services {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
+
+    use super::*;
+
+    fn descriptions() -> impl Iterator<Item = Description> {
+        list().into_iter().map(|service| service.describe())
+    }
+
+    #[test]
+    fn every_listed_setting_exists() {
+        let defined = millrace_metadata::config::broker::all();
+        for &name in descriptions().flat_map(|service| service.settings) {
+            let is_prefix = name.ends_with('.');
+            assert!(defined.iter().any(|def| def.name == name || (is_prefix && def.name.starts_with(name))), "{name}");
+        }
+    }
+
+    #[test]
+    fn reserved_topics_are_protected() {
+        for &topic in descriptions().flat_map(|service| service.reserved_topics) {
+            // Copied records need their schemas.
+            assert!(topic == SCHEMAS || millrace_link::is_never_copied(topic), "links copy {topic}");
+
+            // The authorizer has its own rule for the registry's topic, and a subject is only a name in ACLs.
+            let is_registry = matches!(topic, SCHEMAS | SUBJECT_PREFIX);
+            assert!(is_registry || millrace_security::acl::is_protected_topic(topic), "cluster ACLs cover {topic}");
+        }
+    }
+
+    #[test]
+    fn only_the_console_follows_the_aws_port() {
+        let names = Vec::from_iter(descriptions().map(|service| service.name));
+        assert!(names.ends_with(&["AWS APIs", "console"]), "an AWS API after aws::port would be off: {names:?}");
+    }
+}

@@ -22,6 +22,7 @@ mod topic_plan;
 pub use error::LinkError;
 pub use host::{HostSettings, LinkHost};
 pub use links::Links;
+pub use settings::is_never_copied;
 
 #[doc(hidden)]
 pub use crate::compat::*;

@@ -5,7 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use millrace_metadata::config::{parse_bool, validate_topic};
-use millrace_metadata::names::is_internal;
+use millrace_metadata::document::{FIREHOSE_TOPIC_PREFIX, VIDEO_TOPIC_PREFIX};
+use millrace_metadata::names::{SUBJECT_PREFIX, is_internal};
 use regex::RegexSet;
 
 use crate::error::LinkError;
@@ -66,11 +67,22 @@ const COPIED_CONFIGS: [&str; 21] = [
 ];
 
 /// Topics that have a meaning only in the cluster that created them.
-const SERVICE_PREFIXES: [&str; 6] =
-    ["__amazon_msk_", "__remote_log_metadata", "__millrace_", "__firehose.", "__video.", "__subject."];
+const SERVICE_PREFIXES: [&str; 6] = [
+    "__amazon_msk_",
+    "__remote_log_metadata",
+    "__millrace_",
+    FIREHOSE_TOPIC_PREFIX,
+    VIDEO_TOPIC_PREFIX,
+    SUBJECT_PREFIX,
+];
 
 const DEFAULT_INTERVAL_SECONDS: u64 = 5;
 const MAX_SETTINGS_BYTES: usize = 256 << 10;
+
+/// Whether every link leaves the topic out, whatever its settings select.
+pub fn is_never_copied(topic: &str) -> bool {
+    is_internal(topic) || SERVICE_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct LinkSettings {
@@ -136,8 +148,7 @@ impl LinkSettings {
     }
 
     pub fn selects_topic(&self, name: &str) -> bool {
-        let is_service = is_internal(name) || SERVICE_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
-        !is_service && self.topics.contains(name)
+        !is_never_copied(name) && self.topics.contains(name)
     }
 
     pub fn selects_group(&self, name: &str) -> bool {
