@@ -36,7 +36,7 @@ impl Sink {
     /// While records remain, `on_progress` gets the number of leading ones that are acknowledged.
     ///
     /// # Errors
-    /// The last failure, if `max_attempts` in a row delivered nothing.
+    /// The last failure, if `max_attempts` in a row got no acknowledgement. Earlier attempts may have written records.
     pub async fn deliver(
         &self,
         mut records: Vec<Vec<u8>>,

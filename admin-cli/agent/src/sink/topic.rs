@@ -33,29 +33,18 @@ impl TopicSink {
 
     /// Sends the leading records, and removes those that were acknowledged. After a failure, pass the rest again.
     pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), CallError> {
-        self.produce(records, key).await.map_err(|error| match error.code() {
-            Some(ErrorCode::UnknownTopicOrPartition) => {
-                CallError::Unavailable(format!("{error}; create it with `millrace topic create`"))
-            }
-            Some(ErrorCode::MessageTooLarge) => {
-                CallError::Denied(format!("{error}; raise the topic's max.message.bytes to 1048588"))
-            }
-            _ => CallError::of_request(error),
-        })
-    }
-
-    async fn produce(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), Error> {
         let mut slot = self.session.lock().await;
         let session = match &mut *slot {
             Some(session) => session,
             None => {
-                let client = Client::connect(self.config.clone()).await?;
-                let producer = Producer::new(&client, &self.topic, Acks::All, Compression::None).await?;
+                let client = Client::connect(self.config.clone()).await.map_err(unsent)?;
+                let producer =
+                    Producer::new(&client, &self.topic, Acks::All, Compression::None).await.map_err(unsent)?;
                 slot.insert(Box::new(Session { producer, batches: BTreeMap::new(), partitions: Vec::new() }))
             }
         };
         if session.batches.is_empty() {
-            session.encode(records, key)?;
+            session.encode(records, key).map_err(unsent)?;
         }
 
         let outcome = session.producer.deliver(&mut session.batches, &mut BTreeMap::new()).await;
@@ -71,7 +60,29 @@ impl TopicSink {
         if is_rejected {
             *slot = None;
         }
-        outcome
+        outcome.map_err(unacknowledged)
+    }
+}
+
+/// Classifies a failure before any record was sent.
+fn unsent(error: Error) -> CallError {
+    match error.code() {
+        Some(ErrorCode::MessageTooLarge) => CallError::Denied(with_remedy(&error)),
+        Some(ErrorCode::UnknownTopicOrPartition) => CallError::Unavailable(with_remedy(&error)),
+        _ => CallError::of_connect(error),
+    }
+}
+
+/// The producer reports only its last attempt. An earlier one may have appended the batch and lost the response.
+fn unacknowledged(error: Error) -> CallError {
+    CallError::Indeterminate(with_remedy(&error))
+}
+
+fn with_remedy(error: &Error) -> String {
+    match error.code() {
+        Some(ErrorCode::UnknownTopicOrPartition) => format!("{error}; create it with `millrace topic create`"),
+        Some(ErrorCode::MessageTooLarge) => format!("{error}; raise the topic's max.message.bytes to 1048588"),
+        _ => error.to_string(),
     }
 }
 
@@ -102,5 +113,23 @@ impl Session {
         self.batches = batches.collect::<Result<_, Error>>()?;
         self.partitions = partitions;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_means_that_nothing_was_done_only_before_the_first_attempt() {
+        for code in
+            [ErrorCode::TopicAuthorizationFailed, ErrorCode::UnknownTopicOrPartition, ErrorCode::MessageTooLarge]
+        {
+            let error = millrace_client::check("topic t", code.code(), None).unwrap_err();
+            let before = unsent(error.clone());
+
+            assert!(matches!(before, CallError::Denied(_) | CallError::Unavailable(_)));
+            assert_eq!(unacknowledged(error), CallError::Indeterminate(before.to_string()));
+        }
     }
 }
