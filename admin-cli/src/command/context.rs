@@ -48,6 +48,7 @@ pub struct Cx {
     /// Whether any result was printed.
     done: bool,
     unhealthy: bool,
+    target_topic: Option<String>,
     interrupt_message: Option<String>,
     interrupts: Interrupts,
 }
@@ -64,9 +65,15 @@ impl Cx {
             partial_failures: Vec::new(),
             done: false,
             unhealthy: false,
+            target_topic: None,
             interrupt_message: None,
             interrupts: Interrupts::default(),
         }
+    }
+
+    /// Names the topic that the subcommand writes to. If it is missing, the remedy says how to create it.
+    pub fn set_target_topic(&mut self, topic: &str) {
+        self.target_topic = Some(topic.to_owned());
     }
 
     /// Returns the client, connecting on the first call.
@@ -105,7 +112,7 @@ impl Cx {
     pub fn report_error(&mut self, error: &Error) {
         match &mut self.captured {
             Some(captured) => captured.errors.push(error.what()),
-            None => self.partial_failures.push(report_with_hint(&self.subcommand, error)),
+            None => self.partial_failures.push(report_with_hint(&self.subcommand, self.target_topic.as_deref(), error)),
         }
     }
 
@@ -177,13 +184,13 @@ impl Cx {
                 eprintln!("\nmillrace: interrupted{}", rest.map(|words| format!("\n  {words}")).unwrap_or_default());
                 Exit::Interrupted
             }
-            Err(error) => report_with_hint(&self.subcommand, &error),
+            Err(error) => report_with_hint(&self.subcommand, self.target_topic.as_deref(), &error),
         }
     }
 }
 
-fn report_with_hint(subcommand: &str, error: &Error) -> Exit {
-    let hinted = hints::remedy(subcommand, error).map(|remedy| Error::failed(error.what(), remedy));
+fn report_with_hint(subcommand: &str, target_topic: Option<&str>, error: &Error) -> Exit {
+    let hinted = hints::remedy(subcommand, target_topic, error).map(|remedy| Error::failed(error.what(), remedy));
     report_error(hinted.as_ref().unwrap_or(error));
     error.exit()
 }

@@ -47,11 +47,11 @@ const NEEDED_ACLS: &[(&[&str], &str)] = &[
 ];
 
 /// A better remedy than the error's own, if there is one. `subcommand` is a path such as `topic delete`.
-pub fn remedy(subcommand: &str, error: &Error) -> Option<String> {
-    let Error::Refused { subject, code, .. } = error else { return None };
+pub fn remedy(subcommand: &str, target_topic: Option<&str>, error: &Error) -> Option<String> {
+    let Error::Refused { code, .. } = error else { return None };
     match code {
-        ErrorCode::UnknownTopicOrPartition if subcommand == "produce" => {
-            let topic = subject.strip_prefix("topic ").unwrap_or("NAME");
+        ErrorCode::UnknownTopicOrPartition => {
+            let topic = target_topic?;
             Some(format!("Create it with `millrace topic create {topic}`. {}", error.remedy()))
         }
         ErrorCode::TopicAuthorizationFailed

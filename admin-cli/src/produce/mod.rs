@@ -138,6 +138,7 @@ impl Subcommand for Produce {
             return Err(Error::usage("only text input can be split into key and value", "Omit --key-separator."));
         }
 
+        cx.set_target_topic(&self.topic);
         let shape = self.line_options(cx).await?;
         self.missing.request(cx, std::slice::from_ref(&self.topic)).await?;
         let mut stop = cx.stop()?;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use millrace_registry::Code;
 use millrace_registry::client::Client;
 use millrace_registry::decide::Deletion;
 use millrace_registry::messages::SchemaRequest;
+use millrace_registry::{Code, RegistryError};
 use serde::Serialize;
 
 use super::file::{SchemaFile, TWO_VERSIONS};
@@ -22,11 +22,8 @@ async fn require_compatible(registry: &Client, subject: &str, schema: &SchemaReq
         return Ok(());
     }
 
-    // In Confluent's API, only the text tells an invalid schema from an incompatible one.
-    if let [only] = &reasons[..]
-        && only.starts_with("Invalid schema")
-    {
-        return Err(Error::failed(visible(only.clone()), ""));
+    if let Some(invalid) = RegistryError::from_reasons(&reasons) {
+        return Err(Error::failed(visible(invalid.message), ""));
     }
 
     let what = format!("the schema is incompatible with subject {subject}: {}", visible(reasons.join("; ")));

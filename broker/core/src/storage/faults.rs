@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use arc_swap::ArcSwap;
+use millrace_client::admin::status_text::PathFault;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
@@ -64,10 +65,11 @@ impl Fault {
 
     /// File, partition, offsets and cause.
     pub fn what(&self) -> String {
-        match self.partition.as_str() {
-            "" => format!("{}: {}", self.file, self.cause),
-            partition => format!("{}: partition {partition}, offsets {}: {}", self.file, self.offsets, self.cause),
-        }
+        let cause = match self.partition.as_str() {
+            "" => self.cause.clone(),
+            partition => format!("partition {partition}, offsets {}: {}", self.offsets, self.cause),
+        };
+        PathFault { path: &self.file, cause: &cause }.encode()
     }
 }
 

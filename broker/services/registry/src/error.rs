@@ -5,6 +5,8 @@ use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::ErrorCode;
 use serde::{Deserialize, Serialize};
 
+const INVALID_SCHEMA_PREFIX: &str = "Invalid schema";
+
 /// An HTTP status, or a status followed by two digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Code(pub u32);
@@ -80,7 +82,15 @@ impl RegistryError {
     }
 
     pub(crate) fn invalid_schema(why: impl std::fmt::Display) -> RegistryError {
-        RegistryError::new(Code::INVALID_SCHEMA, format!("Invalid schema: {why}"))
+        RegistryError::new(Code::INVALID_SCHEMA, format!("{INVALID_SCHEMA_PREFIX}: {why}"))
+    }
+
+    /// Decodes the reasons of a compatibility check. Confluent's API reports an invalid schema there, without its code.
+    pub fn from_reasons(reasons: &[String]) -> Option<RegistryError> {
+        match reasons {
+            [only] if only.starts_with(INVALID_SCHEMA_PREFIX) => Some(RegistryError::new(Code::INVALID_SCHEMA, only)),
+            _ => None,
+        }
     }
 }
 
@@ -109,5 +119,18 @@ impl From<ClusterError> for RegistryError {
                 format!("The topic _schemas is unavailable: {error}; retry, and run `millrace doctor`"),
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invalid_schema_round_trips_as_the_reason_of_a_check() {
+        let error = RegistryError::invalid_schema("it is empty");
+
+        assert_eq!(RegistryError::from_reasons(&[error.to_string()]), Some(error));
+        assert_eq!(RegistryError::from_reasons(&["the field a has no default".to_owned()]), None);
     }
 }

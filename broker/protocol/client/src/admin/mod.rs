@@ -10,6 +10,7 @@ pub mod offsets;
 pub mod quotas;
 pub mod scram;
 pub mod share_groups;
+pub mod status_text;
 mod tiering;
 pub mod topics;
 pub mod transactions;

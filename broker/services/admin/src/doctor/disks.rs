@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::admin::log_dirs::LogDir;
+use millrace_client::admin::status_text::PathFault;
 use millrace_client::{Broker, Client};
 
 use crate::brokers::Cluster;
@@ -48,8 +49,12 @@ async fn describe(client: &Client, brokers: &[Broker]) -> Result<(Vec<LogDir>, V
         let described = client.describe_log_dirs(broker).await?;
         let faults = client.broker_faults(broker).await?;
         // The fault of a missing or damaged directory has its own remedy. A new disk would not restore its records.
-        let has_fault = |dir: &LogDir| faults.iter().any(|fault| fault.what.starts_with(&format!("{}: ", dir.path)));
-        dirs.extend(described.into_iter().filter(|dir| dir.error.is_none() || !has_fault(dir)));
+        for dir in described {
+            let has_fault = faults.iter().any(|fault| PathFault::decode(&fault.what, &dir.path).is_some());
+            if dir.error.is_none() || !has_fault {
+                dirs.push(dir);
+            }
+        }
 
         findings.extend(faults.into_iter().map(|fault| {
             let severity = if fault.is_problem { Severity::Problem } else { Severity::Warning };

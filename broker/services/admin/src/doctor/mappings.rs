@@ -1,6 +1,7 @@
 //! Finds event source mappings whose function fails, or that no broker runs.
 
 use millrace_client::Client;
+use millrace_client::admin::status_text::MappingCode;
 
 use crate::finding::{Finding, Severity};
 use crate::groups::aws::{Consumer, describe};
@@ -28,26 +29,28 @@ fn finding(mapping: &Consumer) -> Option<Finding> {
 
     let error = mapping.error.as_deref()?;
     let what = format!("{subject} has been failing since {}: {error}", second(mapping.error_since_ms?));
-    let remedy = format!("{} `millrace group describe {uuid}` shows its source and lag.", remedy(error));
+    let code = MappingCode::decode(error);
+    let remedy = format!("{} `millrace group describe {uuid}` shows its source and lag.", remedy(code));
     Some(Finding::new(Severity::Problem, visible(what), remedy))
 }
 
-/// `error` starts with its code.
-fn remedy(error: &str) -> &'static str {
-    match error.split([':', '.']).take(2).collect::<Vec<_>>()[..] {
-        ["Lambda", "FunctionError" | "BatchItemFailure" | "InvalidResponse"] => {
+fn remedy(code: MappingCode<'_>) -> &'static str {
+    match code {
+        MappingCode::FunctionError | MappingCode::BatchItemFailure | MappingCode::InvalidResponse => {
             "Repair the function. To get past a record that always fails, set the mapping's MaximumRetryAttempts and a \
              failure destination."
         }
-        ["Lambda", "RetryAttemptsExhausted" | "RecordAgeExceeded" | "MaximumPayloadSizeExceeded"] => {
+        MappingCode::RetryAttemptsExhausted
+        | MappingCode::RecordAgeExceeded
+        | MappingCode::MaximumPayloadSizeExceeded => {
             "Look at the discarded records. The mapping has continued, and this clears after its next success."
         }
-        ["Lambda", _] => {
+        MappingCode::Invoke(_) => {
             "Check that aws.lambda.endpoint serves the function. AWS's emulator serves only the name `function`."
         }
-        ["Destination" | "S3", _] => {
+        MappingCode::Destination(_) | MappingCode::S3(_) => {
             "Restore the failure destination, or give the mapping another. The shard waits until then."
         }
-        _ => "Check that the source exists, has leaders, and keeps its records long enough.",
+        MappingCode::Other(_) => "Check that the source exists, has leaders, and keeps its records long enough.",
     }
 }

@@ -123,7 +123,15 @@ impl fmt::Display for Error {
 }
 
 fn is_permission(code: ErrorCode) -> bool {
-    code.name().ends_with("AUTHORIZATION_FAILED") || code == ErrorCode::SaslAuthenticationFailed
+    matches!(
+        code,
+        ErrorCode::TopicAuthorizationFailed
+            | ErrorCode::GroupAuthorizationFailed
+            | ErrorCode::ClusterAuthorizationFailed
+            | ErrorCode::TransactionalIdAuthorizationFailed
+            | ErrorCode::DelegationTokenAuthorizationFailed
+            | ErrorCode::SaslAuthenticationFailed
+    )
 }
 
 /// Remedies for error codes whose broker message has none.

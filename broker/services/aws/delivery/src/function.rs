@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use millrace_client::admin::status_text::MappingCode;
 use parking_lot::Mutex;
 use percent_encoding::utf8_percent_encode;
 use reqwest::{StatusCode, Url};
@@ -131,7 +132,7 @@ impl Slot<'_> {
                 _ => String::from_utf8_lossy(&response.body).into_owned(),
             };
             let message = format!("the function failed: {}", response.quote(&cause));
-            return Err(InvokeError::Function(Failure::new("Lambda.FunctionError", message)));
+            return Err(InvokeError::Function(Failure::new(MappingCode::FunctionError, message)));
         }
         if response.status != StatusCode::OK {
             let message = format!("for the function {}, Lambda returned {}", self.function.target, response.summary());

@@ -1,5 +1,6 @@
 //! Mappings as consumers, for `millrace group`, `doctor`, the console and the metrics.
 
+use millrace_client::admin::status_text::MappingCode;
 use millrace_frontend::cluster::{load, parse};
 use millrace_kinesis::{Run, Shards};
 use millrace_metadata::Image;
@@ -46,7 +47,10 @@ fn describe(image: &Image, mapping: &Mapping) -> AwsConsumer {
         coordinator: broker.unwrap_or(-1),
         function: mapping.function().map(|function| function.name),
         is_enabled: mapping.is_enabled,
-        error: progress.error.as_ref().map(|error| format!("{}: {}", error.code, error.message)),
+        error: progress
+            .error
+            .as_ref()
+            .map(|error| MappingCode::from_name(&error.code.to_string()).encode(&error.message)),
         error_since_ms: progress.error.map_or(0, |error| error.since),
         shards,
     }

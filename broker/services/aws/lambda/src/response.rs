@@ -1,6 +1,7 @@
 //! What a function returns: the records that failed, and the state of a tumbling window.
 
 use millrace_client::Record;
+use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::Failure;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -31,7 +32,7 @@ enum Identifier {
 }
 
 pub fn invalid(why: impl std::fmt::Display) -> Failure {
-    Failure::new("Lambda.InvalidResponse", why)
+    Failure::new(MappingCode::InvalidResponse, why)
 }
 
 fn unknown(identifier: &Identifier, origin: &Origin) -> Failure {

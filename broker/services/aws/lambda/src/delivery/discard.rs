@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::BytesMut;
 use millrace_aws::{IsoTimestamp, Timestamp};
 use millrace_client::Record;
+use millrace_client::admin::status_text::MappingCode;
 use millrace_client::producer::partition_for_key;
 use millrace_delivery::buckets::{Bucket, Object};
 use millrace_delivery::failure::Failure;
@@ -28,6 +29,14 @@ pub enum Condition {
 }
 
 impl Condition {
+    fn code(&self) -> MappingCode<'static> {
+        match self {
+            Condition::RetryAttemptsExhausted(_) => MappingCode::RetryAttemptsExhausted,
+            Condition::RecordAgeExceeded => MappingCode::RecordAgeExceeded,
+            Condition::MaximumPayloadSizeExceeded => MappingCode::MaximumPayloadSizeExceeded,
+        }
+    }
+
     fn name(&self) -> &'static str {
         match self {
             Condition::RetryAttemptsExhausted(_) => "RetryAttemptsExhausted",
@@ -127,7 +136,7 @@ pub async fn discard(cx: &Context, rules: &Rules, discarded: Discarded<'_>) -> R
         format!("{} record(s) from offset {} of {} {fate}{cause}", records.len(), records[0].offset, origin.name());
     cx.stats.discarded_records.fetch_add(records.len() as u64, Relaxed);
 
-    let failure = Failure::new(format!("Lambda.{}", condition.name()), message);
+    let failure = Failure::new(condition.code(), message);
     if rules.destination.is_some() {
         cx.failed(&failure);
     } else {
@@ -164,7 +173,7 @@ async fn to_topic(
         // The report still locates the record in its source.
         appended = append(cx, name, None, &report(rules, discarded, &[record], size, None::<()>)).await;
     }
-    appended.map_err(|error| Failure::new("Destination.Unavailable", format!("topic {name}: {error}")))
+    appended.map_err(|error| Failure::new(MappingCode::Destination("Unavailable"), format!("topic {name}: {error}")))
 }
 
 async fn append(cx: &Context, name: &str, key: Option<&[u8]>, value: &[u8]) -> Result<(), ClusterError> {
@@ -192,7 +201,7 @@ fn report(
 ) -> Vec<u8> {
     let response_context = match &discarded.condition {
         Condition::RetryAttemptsExhausted(failure) => {
-            let is_unhandled = failure.code == "Lambda.FunctionError".into();
+            let is_unhandled = failure.code == MappingCode::FunctionError.into();
             Some(ResponseContext {
                 status_code: 200,
                 executed_version: "$LATEST",

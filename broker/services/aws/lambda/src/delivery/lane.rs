@@ -2,6 +2,7 @@
 
 use millrace_aws::Timestamp;
 use millrace_client::Record;
+use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::Failure;
 use millrace_delivery::function::{InvokeError, MAX_PAYLOAD_BYTES};
 
@@ -190,7 +191,7 @@ impl Pass<'_> {
                     batch[count].offset,
                     self.origin.name()
                 );
-                Invoked::Failed(count, Failure::new("Lambda.BatchItemFailure", message))
+                Invoked::Failed(count, Failure::new(MappingCode::BatchItemFailure, message))
             }
             Err(failure) => Invoked::Failed(0, failure),
         })
