@@ -53,7 +53,9 @@ impl Tiering {
         let status = Arc::<Status>::default();
         let consumer_objects =
             Objects { bucket: open_metered(bucket, config, &puts, &gets, true)?, pages: pages.clone() };
-        let reader = Reader::new(consumer_objects, settings.block_cache_bytes, status.clone());
+        let lookup_objects =
+            Objects { bucket: open_metered(bucket, config, &puts, &gets, false)?, pages: pages.clone() };
+        let reader = Reader::with_lookups(consumer_objects, lookup_objects, settings.block_cache_bytes, status.clone());
         let objects = Objects { bucket: open_metered(bucket, config, &puts, &gets, false)?, pages };
         let background = Background::start().map_err(|error| BucketError(format!("cannot start a thread: {error}")))?;
         tracing::info!(url = bucket.url, "tiered storage is enabled");

@@ -42,6 +42,7 @@ pub struct Reader(Arc<Inner>);
 
 struct Inner {
     objects: Objects,
+    lookup_objects: Objects,
     blocks: Arc<BlockCache>,
     status: Arc<Status>,
     runtime: Handle,
@@ -57,9 +58,15 @@ struct Inner {
 impl Reader {
     /// Its tasks run on the current runtime.
     pub fn new(objects: Objects, cache_bytes: usize, status: Arc<Status>) -> Reader {
+        Reader::with_lookups(objects.clone(), objects, cache_bytes, status)
+    }
+
+    /// Lookups by time read `lookup_objects`, so that a rate limit of `objects` does not delay them.
+    pub fn with_lookups(objects: Objects, lookup_objects: Objects, cache_bytes: usize, status: Arc<Status>) -> Reader {
         Reader(Arc::new(Inner {
             blocks: BlockCache::new(objects.clone(), cache_bytes),
             objects,
+            lookup_objects,
             status,
             runtime: Handle::current(),
             loads: Mutex::default(),
@@ -195,7 +202,7 @@ impl RemoteLog for Reader {
         let inner = self.0.clone();
         Box::pin(async move {
             let _permit = inner.lookups.acquire().await;
-            Ok(find_by_time(&inner.objects, head.root, offsets, query).await?)
+            Ok(find_by_time(&inner.lookup_objects, head.root, offsets, query).await?)
         })
     }
 }
