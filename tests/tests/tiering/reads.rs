@@ -10,8 +10,9 @@ use millrace_tests::harness::kafka_tool;
 use millrace_tests::raw::{records, sample_batch};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use rdkafka::Offset;
+use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{EVICTED, TIMEOUT, TOPIC, client, producer, read_from, single_node, start, value, write};
 
@@ -134,6 +135,24 @@ fn lookups_equal_those_of_a_local_topic() -> Result<()> {
         let args = ["--bootstrap-server", &cluster.bootstrap(), "--topic", TOPIC, "--time", time];
         let output = kafka_tool(&[], "org.apache.kafka.tools.GetOffsetShell", &args)?;
         assert!(output.lines().any(|line| line == format!("{TOPIC}:0:{offset}")), "{time}: {output}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_lookup_by_time_does_not_wait_for_the_download_rate() -> Result<()> {
+    let (_bucket, mut cluster) = start(single_node().set("remote.log.manager.fetch.max.bytes.per.second", "1"))?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    // At that rate, the first download would delay the second by many minutes.
+    let consumer: BaseConsumer = client(&cluster).create()?;
+    for _ in 0..2 {
+        let mut times = TopicPartitionList::new();
+        times.add_partition_offset(TOPIC, 0, Offset::Offset(FIRST_TIMESTAMP))?;
+        let found = consumer.offsets_for_times(times, TIMEOUT)?;
+        assert_eq!(found.elements()[0].offset(), Offset::Offset(0));
     }
     Ok(())
 }
