@@ -1,8 +1,12 @@
 //! Reads uploaded records for consumers.
 
 mod block_cache;
+mod load_queue;
+mod read_clock;
 mod reader;
 mod select;
+#[cfg(test)]
+mod tests;
 mod time_lookup;
 
 pub use reader::Reader;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use super::block_cache::{BlockCache, Purpose};
+use super::block_cache::BlockCache;
 use super::select::Selection;
 use super::time_lookup::find_by_time;
 use crate::cursor::Cursor;
@@ -26,12 +26,10 @@ use crate::status::{Activity, Status};
 const MAX_WINDOW: usize = 32;
 /// Positions that are being loaded. A fetch of any other returns nothing, and its client asks again.
 const MAX_LOADS: usize = 4_096;
-/// The loads that open pages or wait for room at a time, and likewise those that read ahead.
+/// The loads that open pages at a time, and likewise those that read ahead.
 const ACTIVE_LOADS: usize = 64;
 /// How long fetches get the error of a failed load before the next attempt.
 const FAILURE_HOLD: Duration = Duration::from_secs(1);
-/// How often a load checks whether the cache has room.
-const ROOM_POLL: Duration = Duration::from_millis(10);
 /// Each lookup by time holds one block.
 const CONCURRENT_LOOKUPS: usize = 8;
 
@@ -98,7 +96,7 @@ impl Reader {
                 continue;
             }
 
-            let Some((block, window)) = blocks.get(entry.location) else { break };
+            let Some((block, window)) = blocks.get(entry.location, min_window(read)) else { break };
             last_block = Some((entry.end, window));
             if !selection.add(&block) {
                 break;
@@ -107,8 +105,7 @@ impl Reader {
         }
 
         let (end, window) = last_block?;
-        // A lag query reads one batch.
-        if read.spec.max_bytes > 0 {
+        if min_window(read) > 0 {
             self.read_ahead(read, end, window);
         }
         Some(selection.found)
@@ -130,40 +127,45 @@ impl Reader {
     }
 }
 
+/// A lag query reads one batch, and nothing ahead of it.
+fn min_window(read: &RemoteRead) -> usize {
+    usize::from(read.spec.max_bytes > 0)
+}
+
 impl Inner {
     async fn load_ahead(&self, head: &RemoteHead, from: i64, window: usize) -> Result<(), TieringError> {
         let _permit = self.active_read_aheads.acquire().await;
         let mut cursor = Cursor::at_root(&self.objects, head.root).await?;
         for _ in 0..window {
             let Some(entry) = cursor.next_block(&self.objects, from).await? else { break };
-            if self.blocks.load(entry.location, Purpose::ReadAhead, (window * 2).min(MAX_WINDOW)).is_none() {
+            if !self.blocks.load_ahead(entry.location, (window * 2).min(MAX_WINDOW)) {
                 break;
             }
         }
         Ok(())
     }
 
-    /// Loads the first block of the read, and the pages that lead to it.
-    async fn load(&self, read: &RemoteRead) -> Result<(), TieringError> {
-        let _permit = self.active_loads.acquire().await;
+    /// Loads the first block of the read, and the pages that lead to it. False if the cache had no room in time.
+    async fn load(&self, read: &RemoteRead) -> Result<bool, TieringError> {
+        let permit = self.active_loads.acquire().await;
         let mut cursor = Cursor::at_root(&self.objects, read.head.root).await?;
         let entry = cursor.next_block(&self.objects, read.spec.from).await?.ok_or(TieringError::Interrupted)?;
+        drop(permit);
 
-        let mut load = loop {
-            match self.blocks.load(entry.location, Purpose::Fetch, 1) {
-                Some(load) => break load,
-                None => tokio::time::sleep(ROOM_POLL).await,
-            }
+        let Ok(mut load) = self.blocks.load(read.partition, entry.location, min_window(read)).await else {
+            return Ok(false);
         };
         let outcome = load.wait_for(Option::is_some).await.map_err(|_| TieringError::Interrupted)?;
-        outcome.clone().unwrap_or(Ok(()))
+        outcome.clone().unwrap_or(Ok(())).map(|()| true)
     }
 
     async fn load_and_wake(self: Arc<Self>, read: RemoteRead) {
         let position = (read.partition, read.spec.from);
         let result = self.load(&read).await;
         let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
-        self.status.record(Activity::Read(read.partition), &result, now_ms);
+        if !matches!(result, Ok(false)) {
+            self.status.record(Activity::Read(read.partition), &result, now_ms);
+        }
 
         if let Err(error) = result {
             self.loads.lock().insert(position, Some(error.into()));
@@ -177,6 +179,7 @@ impl Inner {
 
 impl RemoteLog for Reader {
     fn read(&self, read: RemoteRead) -> Option<Result<RemoteBatches, RemoteError>> {
+        self.0.blocks.record_read();
         if let Some(batches) = self.read_cached(&read) {
             return Some(Ok(batches));
         }
