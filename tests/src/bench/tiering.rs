@@ -5,7 +5,9 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
 use super::cluster::routes;
 use super::load::{self, Load, PARTITIONS};
@@ -13,13 +15,14 @@ use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{GB, MIB, Meter, Variant, latency};
 use crate::cluster::tiering::S3Bucket;
 use crate::cluster::{Cluster, NewTopic, Plan};
-use crate::harness::{Dir, HttpFault, Peer, SeaweedFs, proc};
+use crate::harness::{Dir, HttpFault, Peer, SeaweedFs, free_port, metrics, proc};
 use crate::raw::sample_batch;
 
 /// Row names for the command line.
-pub const ROWS: [Row; 5] = [
+pub const ROWS: [Row; 6] = [
     ("tiering-produce", |bench, variant| only_millrace(variant, || bench.tiered_produce())),
     ("tiering-read", |bench, variant| only_millrace(variant, || bench.tiered_read())),
+    ("tiering-replay", |bench, variant| only_millrace(variant, || bench.paced_replays())),
     ("tiering-replace-2gb", |bench, variant| only_millrace(variant, || bench.tiered_replacement(2.0))),
     ("tiering-replace-20gb", |bench, variant| only_millrace(variant, || bench.tiered_replacement(20.0))),
     ("tiering-quiet", |bench, variant| only_millrace(variant, || bench.quiet_partitions())),
@@ -142,6 +145,40 @@ impl Bench {
         Ok(())
     }
 
+    /// The partitions have more blocks than fit into the cache.
+    fn paced_replays(&mut self) -> Result<()> {
+        const PARTITION_BYTES: usize = 4 << 20;
+        let batch = sample_batch(BATCH, super::RECORD);
+
+        for (memory_mib, partitions, fetch_kib) in [(256, 100, 1_024), (64, 40, 256)] {
+            let bucket = start_bucket()?;
+            let http = free_port()?;
+            let plan = single_node(&bucket)
+                .set(UPLOAD_INTERVAL, "2000")
+                .set("memory.limit", &format!("{}", memory_mib << 20))
+                .set("http.listeners", &format!("127.0.0.1:{http}"));
+            let mut cluster = Cluster::start(&plan)?;
+            cluster.create_topic(TOPIC, partitions, 1, &EVICTED)?;
+
+            let mut conn = cluster.connect_long_timeout(1)?;
+            for partition in 0..partitions {
+                for _ in 0..PARTITION_BYTES / BATCH {
+                    let results = conn.produce_all(TOPIC, &[(partition, &batch)], -1)?;
+                    ensure!(results.iter().all(|(_, result)| result.error == 0), "produce: {results:?}");
+                }
+            }
+            (0..partitions).try_for_each(|partition| cluster.wait_evicted(TOPIC, partition, TIMEOUT))?;
+            bucket.proxy.set_rule(|_| HttpFault::Delay(GET_DELAY));
+
+            let bytes = partitions as usize * PARTITION_BYTES;
+            let earlier = downloaded_bytes(http)?;
+            replay(&cluster, partitions, fetch_kib << 10, bytes)?;
+            let row = format!("replay {partitions} partitions at 10 MB/s, {memory_mib} MiB, downloaded bytes per byte");
+            self.add_tiered(&row, (downloaded_bytes(http)? - earlier) / bytes as f64);
+        }
+        Ok(())
+    }
+
     /// The time from the start of an emptied broker until it is in all ISRs. The bucket is a directory.
     fn tiered_replacement(&mut self, gigabytes: f64) -> Result<()> {
         /// Each step is evicted before the next, so that the disks hold little.
@@ -208,6 +245,34 @@ impl Bench {
         self.add_tiered(&row("broker CPU %"), used.cpu / used.wall * 100.0);
         Ok(())
     }
+}
+
+/// Consumes `bytes` of values with librdkafka at 10 MB/s.
+fn replay(cluster: &Cluster, partitions: i32, fetch_bytes: usize, bytes: usize) -> Result<()> {
+    let consumer: BaseConsumer = ClientConfig::new()
+        .set("bootstrap.servers", cluster.bootstrap())
+        .set("group.id", "unused")
+        .set("enable.auto.commit", "false")
+        .set("max.partition.fetch.bytes", fetch_bytes.to_string())
+        .create()?;
+    let mut assignment = TopicPartitionList::new();
+    for partition in 0..partitions {
+        assignment.add_partition_offset(TOPIC, partition, Offset::Beginning)?;
+    }
+    consumer.assign(&assignment)?;
+
+    let start = Instant::now();
+    for consumed in (0..bytes).step_by(super::RECORD) {
+        consumer.poll(TIMEOUT).context("the replay stalled")??;
+        std::thread::sleep(Duration::from_secs_f64(consumed as f64 / 10e6).saturating_sub(start.elapsed()));
+    }
+    Ok(())
+}
+
+fn downloaded_bytes(http: u16) -> Result<f64> {
+    let page = metrics(http)?;
+    let value = page.lines().find_map(|line| line.strip_prefix("millrace_bucket_get_bytes_total "));
+    Ok(value.context("no metric of the downloads")?.parse()?)
 }
 
 /// Reads all uploaded data objects through the proxy with curl. Returns bytes per second.
