@@ -18,8 +18,10 @@ use crate::defaults::fallback;
 use crate::error::ConfigError;
 use crate::flush;
 use crate::listener_changes::Outcome;
+use crate::reader::Reader;
 use crate::revision_overlay::{self, MIN_ISR};
 use crate::settings::{Settings, definition};
+use crate::tiering::{S3Options, s3_options};
 
 type Values = Arc<BTreeMap<String, String>>;
 
@@ -93,6 +95,11 @@ impl LiveConfig {
     /// The static settings.
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    /// For the bucket of tiered storage. These settings are static.
+    pub fn s3_options(&self) -> S3Options {
+        s3_options(&Reader { value: &|key| Some(self.settings.value(key).to_owned()), jaas: None })
     }
 
     /// Applies the dynamic settings of an image and returns whether the effective configuration changed. One task calls

@@ -64,7 +64,7 @@ pub use sasl::{ControllerSasl, SaslConfig, SaslListener};
 pub use schema_registry::{REGISTRY_LISTENER, SchemaRegistryConfig};
 pub use settings::{Setting, Settings, Source, definition};
 pub use share::ShareConfig;
-pub use tiering::{BucketConfig, TieringConfig};
+pub use tiering::{BucketConfig, S3Options, TieringConfig};
 pub use transactions::TransactionsConfig;
 pub use unenforced::Unenforced;
 

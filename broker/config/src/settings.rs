@@ -171,7 +171,7 @@ impl Settings {
     }
 
     /// The explicit value, or the default.
-    fn value(&self, key: &str) -> &str {
+    pub(super) fn value(&self, key: &str) -> &str {
         self.explicit(key).map(|set| set.value.as_str()).or_else(|| broker::find(key)?.default).unwrap_or_default()
     }
 

@@ -299,3 +299,21 @@ fn printed_settings_hide_secrets_and_show_sources() {
     assert!(text.contains("ssl.keystore.password=[hidden]    # --override\n"));
     assert!(text.contains("zookeeper.connect=[hidden]    # --override, without effect\n"));
 }
+
+#[test]
+fn the_encryption_of_a_bucket_is_validated() {
+    const ON: &str = "remote.log.storage.system.enable=true";
+    const S3: &str = "rsm.config.url=s3://b";
+    const KMS: &str = "rsm.config.s3.sse.type=aws:kms";
+    const KEY: &str = "rsm.config.s3.sse.kms.key.id=alias/k";
+
+    assert_eq!(live(&[ON, S3]).unwrap().s3_options(), S3Options::default());
+    assert!(live(&[ON, S3, KMS, KEY]).is_ok());
+    assert!(error(&[ON, S3, KEY]).contains("needs rsm.config.s3.sse.type"));
+    assert!(error(&[ON, S3, KEY, "rsm.config.s3.sse.type=AES256"]).contains("needs rsm.config.s3.sse.type"));
+    assert!(error(&[ON, S3, KMS, "rsm.config.s3.sse.kms.key.id=my key"]).contains("without spaces"));
+    assert!(error(&[ON, KMS, "rsm.config.url=file:///b"]).contains("cannot encrypt a directory"));
+
+    let unknown = Settings::load(None, std::iter::empty(), &["rsm.config.s3.sse.type=kms".to_owned()]);
+    assert!(unknown.unwrap_err().to_string().contains("aws:kms:dsse"));
+}

@@ -39,6 +39,24 @@ impl fmt::Debug for BucketConfig {
     }
 }
 
+/// The settings of a bucket in S3 besides [`BucketConfig`]. The default leaves them to the `AWS_*` variables.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct S3Options {
+    /// The value of `x-amz-server-side-encryption`.
+    pub sse_type: Option<String>,
+    pub kms_key_id: Option<String>,
+    pub disable_bulk_delete: bool,
+}
+
+pub(super) fn s3_options(read: &Reader<'_>) -> S3Options {
+    S3Options {
+        sse_type: read.optional("rsm.config.s3.sse.type"),
+        kms_key_id: read.optional("rsm.config.s3.sse.kms.key.id"),
+        disable_bulk_delete: !read.flag("rsm.config.s3.bulk.delete.enable"),
+    }
+}
+
 pub(super) fn tiering(read: &Reader<'_>) -> Result<TieringConfig, String> {
     let rate = |key: &str| Some(read.number::<u64>(key)).filter(|rate| *rate < i64::MAX as u64);
 
@@ -83,6 +101,19 @@ fn bucket(read: &Reader<'_>) -> Result<BucketConfig, String> {
     let secret = read.optional("rsm.config.aws.secret.access.key");
     if id.is_some() != secret.is_some() {
         return Err("set both rsm.config.aws.access.key.id and rsm.config.aws.secret.access.key, or neither".to_owned());
+    }
+
+    let options = s3_options(read);
+    if options.sse_type.is_some() && !url.starts_with("s3://") {
+        return Err("rsm.config.s3.sse.type cannot encrypt a directory; remove it, or use an s3:// URL".to_owned());
+    }
+    if let Some(key_id) = &options.kms_key_id {
+        if !matches!(options.sse_type.as_deref(), Some("aws:kms" | "aws:kms:dsse")) {
+            return Err("rsm.config.s3.sse.kms.key.id needs rsm.config.s3.sse.type=aws:kms or aws:kms:dsse".to_owned());
+        }
+        if !key_id.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err("rsm.config.s3.sse.kms.key.id must be an id, alias or ARN, in ASCII without spaces".to_owned());
+        }
     }
 
     Ok(BucketConfig {
