@@ -3,11 +3,18 @@
 mod api;
 mod directory;
 mod memory;
+mod request;
+mod s3;
+mod s3_settings;
 mod server;
+mod transport;
 
 pub use api::{Bucket, BucketError, RequestError};
 pub use memory::MemoryBucket;
-pub use server::open;
+pub use server::{open, open_with};
+
+#[cfg(test)]
+mod s3_tests;
 
 #[cfg(test)]
 mod tests {
@@ -110,5 +117,41 @@ mod tests {
         let _unblocks = std::fs::File::options().read(true).write(true).open(fifo).unwrap();
         drop(runtime);
         assert!(other_work.is_ok());
+    }
+
+    /// The only blocking thread is busy, so every request hangs. A write that gets into its queue runs afterwards.
+    #[test]
+    fn abandoned_writes_lists_and_deletes_keep_further_ones_from_taking_threads() {
+        let mut unbounded = Vec::new();
+        for kind in ["put", "create", "list", "delete", "clean"] {
+            let dir = tempfile::tempdir().unwrap();
+            let bucket = open(&config(format!("file://{}", dir.path().display()))).unwrap();
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).enable_time().build().unwrap();
+            let (release, released) = std::sync::mpsc::channel::<()>();
+            runtime.spawn_blocking(move || released.recv());
+
+            runtime.block_on(async {
+                for _ in 0..32 {
+                    match kind {
+                        "put" => abandon(bucket.put_object("a", Vec::new())).await,
+                        "create" => abandon(bucket.create_object("a", Bytes::new())).await,
+                        "list" => abandon(list(&*bucket, "a")).await,
+                        "delete" => abandon(bucket.delete_objects(vec!["a".to_owned()])).await,
+                        _ => abandon(bucket.remove_interrupted("a", 0)).await,
+                    }
+                }
+                abandon(bucket.put_object("late", Vec::new())).await;
+                drop(release);
+                tokio::task::spawn_blocking(|| ()).await.unwrap();
+            });
+            unbounded.extend(dir.path().join("late").exists().then_some(kind));
+        }
+        assert_eq!(unbounded, [""; 0]);
+    }
+
+    async fn abandon(request: impl Future) {
+        assert!(request.now_or_never().is_none());
+        tokio::task::yield_now().await;
     }
 }
