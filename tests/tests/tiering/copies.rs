@@ -9,7 +9,10 @@ use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST_TIERED};
 use millrace_tests::damage::replace_dir;
 use millrace_tests::harness::Dir;
 
-use super::fixture::{EVICTED, TIMEOUT, TOPIC, check, confirm, delete_records, files, set_on, single_node, start, start_with, url, wait_logged, wait_swept, with_bucket, write};
+use super::fixture::{
+    EVICTED, TIMEOUT, TOPIC, check, confirm, delete_records, files, set_on, single_node, start, start_with, url,
+    wait_logged, wait_swept, with_bucket, write,
+};
 
 const READ_ONLY: &str = "only reads the bucket until you run `millrace backup take-over`";
 const NO_SWEEPS: [(&str, &str); 1] = [("remote.log.erasure.deadline.ms", "86400000")];

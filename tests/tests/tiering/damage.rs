@@ -7,7 +7,10 @@ use millrace_tests::cluster::Plan;
 use millrace_tests::cluster::failover::lead;
 use millrace_tests::harness::Peer;
 
-use super::fixture::{EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start, wait_logged, write};
+use super::fixture::{
+    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start, wait_logged,
+    write,
+};
 
 #[test]
 fn a_sweep_finds_a_missing_chunk_and_the_leader_uploads_it_again() -> Result<()> {
@@ -34,7 +37,8 @@ fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Resul
     cluster.create_topic("clock", 1, 2, &EVICTED)?;
     write(&cluster, TOPIC, 0..100)?;
     for id in [1, 2] {
-        cluster.wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(id)?.log_bytes(TOPIC)? == 0).then_some(())))?;
+        cluster
+            .wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(id)?.log_bytes(TOPIC)? == 0).then_some(())))?;
     }
     configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=-2"])?;
     write(&cluster, TOPIC, 100..200)?;
@@ -51,7 +55,8 @@ fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Resul
     configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
     for number in 0..2 {
         write(&cluster, "clock", number..number + 1)?;
-        cluster.wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(2)?.log_bytes("clock")? == 0).then_some(())))?;
+        cluster
+            .wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(2)?.log_bytes("clock")? == 0).then_some(())))?;
     }
     assert!(cluster.connect(2)?.log_bytes(TOPIC)? > 100_000);
 

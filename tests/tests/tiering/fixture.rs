@@ -43,7 +43,9 @@ pub fn single_node() -> Plan {
     Plan::combined(Peer::Millrace, 1)
 }
 
-pub fn url(bucket: &Dir) -> String { format!("file://{}", bucket.path().display()) }
+pub fn url(bucket: &Dir) -> String {
+    format!("file://{}", bucket.path().display())
+}
 
 pub fn with_bucket(plan: Plan, bucket: &Dir) -> Plan {
     fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url(bucket))

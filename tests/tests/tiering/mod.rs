@@ -2,12 +2,13 @@
 
 mod copies;
 mod damage;
-mod progress;
 mod deletion;
 mod faults;
 pub mod fixture;
 mod lost_index;
+mod progress;
 mod reads;
 mod replicas;
+mod servers;
 mod settings;
 mod turning_off;

@@ -4,12 +4,16 @@ use anyhow::Result;
 use millrace_tests::cluster::Plan;
 use millrace_tests::harness::{Dir, Peer};
 
-use super::fixture::{COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, label, set_on, single_node, start, start_with, url, wait_erased, wait_swept, write};
+use super::fixture::{
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, label, set_on, single_node, start,
+    start_with, url, wait_erased, wait_swept, write,
+};
 use millrace_tests::cluster::tiering::LATEST_TIERED;
 
 #[test]
 fn a_backlog_is_committed_in_parts_and_delays_no_other_topic() -> Result<()> {
-    let settings = [("remote.log.manager.copy.max.bytes.per.second", "2000000"), ("remote.log.erasure.deadline.ms", "86400000")];
+    let settings =
+        [("remote.log.manager.copy.max.bytes.per.second", "2000000"), ("remote.log.erasure.deadline.ms", "86400000")];
     let (_bucket, mut cluster) = start_with(single_node(), &settings)?;
     cluster.create_topic(TOPIC, 1, 1, &[])?;
     cluster.create_topic("quiet", 1, 1, &COPIED)?;

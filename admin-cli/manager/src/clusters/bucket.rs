@@ -26,6 +26,7 @@ const ENDPOINT: &str = "rsm.config.s3.endpoint.url";
 const REGION: &str = "rsm.config.s3.region";
 const KEY_ID: &str = "rsm.config.aws.access.key.id";
 const SECRET_KEY: &str = "rsm.config.aws.secret.access.key";
+const BULK_DELETE: &str = "rsm.config.s3.bulk.delete.enable";
 const INSTANCE_CREDENTIALS: &str = "aws.s3.instance.credentials";
 
 /// A cluster keeps it when the operator's settings change. Keys always come from the current settings.
@@ -152,6 +153,9 @@ impl Bucket {
                 return Err(format!("{ENDPOINT} must be a URL that starts with http:// or https://"));
             }
             builder = builder.with_endpoint(endpoint);
+        }
+        if setting(operator, BULK_DELETE).and_then(parse_bool) == Some(false) {
+            builder = builder.with_disable_bulk_delete(true);
         }
         Ok((builder.build().map_err(|error| describe(&error))?, url.prefix))
     }

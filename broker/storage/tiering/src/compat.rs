@@ -1,13 +1,5 @@
 //! Former paths and signatures.
 
-use crate::bucket::{BucketError, RequestError};
-
-impl From<RequestError> for BucketError {
-    fn from(error: RequestError) -> BucketError {
-        BucketError(error.to_string())
-    }
-}
-
 macro_rules! former_bucket_methods {
     () => {
         #[doc(hidden)]

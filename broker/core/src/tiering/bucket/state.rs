@@ -90,7 +90,7 @@ fn open_metered(
     gets: &Arc<Traffic>,
     serves_consumers: bool,
 ) -> Result<Arc<MeteredBucket>, BucketError> {
-    let inner = bucket::open(bucket)?;
+    let inner = bucket::open_with(bucket, &config.s3_options())?;
     let metered =
         MeteredBucket { inner, config: config.clone(), puts: puts.clone(), gets: gets.clone(), serves_consumers };
     Ok(Arc::new(metered))

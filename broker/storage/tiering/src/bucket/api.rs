@@ -28,6 +28,12 @@ impl From<BucketError> for RequestError {
     }
 }
 
+impl From<RequestError> for BucketError {
+    fn from(error: RequestError) -> BucketError {
+        BucketError(error.to_string())
+    }
+}
+
 /// Implement all five requests. Their defaults serve only implementations for release 0.3.0.
 pub trait Bucket: Send + Sync {
     /// Stores the concatenation of `parts`, atomically and durably.

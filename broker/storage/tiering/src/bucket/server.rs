@@ -20,8 +20,6 @@ use super::s3::S3;
 
 /// For the response to one LIST or DELETE request.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(60);
-/// For a walk through all files of a folder.
-const WALK_TIMEOUT: Duration = Duration::from_secs(600);
 const CONCURRENT_FILE_DELETES: usize = 10;
 
 struct ServerBucket {
@@ -168,7 +166,7 @@ impl Bucket for ServerBucket {
         Box::pin(async move {
             let Backend::Directory(directory) = &self.backend else { return Ok(()) };
 
-            match within(WALK_TIMEOUT, directory.remove_staged_files(folder, before_ms)).await? {
+            match directory.remove_staged_files(folder, before_ms).await {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     Err(BucketError(format!("cannot remove the temporary files in {folder}: {error}")))
                 }
