@@ -79,8 +79,6 @@ pub struct BucketLease {
     pub holder: NodeId,
     /// The highest broker epoch at the renewal.
     pub last_broker_epoch: i64,
-    /// In ms since 1970.
-    pub renewed_ms: i64,
 }
 
 /// The uploaded offsets among which the bucket has lost records. No replica evicts them.

@@ -113,13 +113,7 @@ pub fn records() -> Vec<Record> {
             head: Some(Box::new(remote_head())),
         },
         Record::RemoteHead { topic: millrace_metadata::TopicId([7; 16]), index: 8, head: None },
-        Record::BucketLease(Box::new(BucketLease {
-            sequence: 1,
-            token: 2,
-            holder: 3,
-            last_broker_epoch: 4,
-            renewed_ms: 5,
-        })),
+        Record::BucketLease(Box::new(BucketLease { sequence: 1, token: 2, holder: 3, last_broker_epoch: 4 })),
         Record::BucketDamage {
             topic: millrace_metadata::TopicId([7; 16]),
             index: 8,

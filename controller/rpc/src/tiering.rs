@@ -15,7 +15,7 @@ message!(ObjectId { generation, writer, counter } <=> ObjectId);
 required!(ObjectId, ObjectId, "object");
 message!(Location { object, offset, len, checksum } <=> ObjectRange);
 message!(BucketClaim { generation, token, opened_ms, is_rolled_back } <=> BucketClaim);
-message!(BucketLease { sequence, token, holder, last_broker_epoch, renewed_ms } <=> BucketLease);
+message!(BucketLease { sequence, token, holder, last_broker_epoch } <=> BucketLease);
 message!(Damage { start, end } <=> Damage);
 message!(DamageUpdate { topic, partition, expected, damage } <=> DamageUpdate);
 message!(RemoteCleaning { clean_end, cleaned_ms, next_horizon_ms, expiry_offset } <=> RemoteCleaning);

@@ -83,7 +83,6 @@ fn renew(draft: &mut Draft, holder: NodeId, cx: &mut Cx<'_>) {
         token: cx.rng.next_u64(),
         holder,
         last_broker_epoch: draft.image().last_broker_epoch,
-        renewed_ms: cx.wall_ms,
     };
     draft.push(Record::BucketLease(Box::new(lease)));
 }

@@ -100,7 +100,11 @@ fn play(world: &mut World) -> Result<(), Violation> {
     original.check_epochs(world.controller.image())?;
 
     world.write_after_restore()?;
-    recover(world, |_| Ok(()))
+    recover(world, |world| world.all_uploaded())?;
+    if let Some(uploads) = &world.uploads {
+        world.stats.tiering = uploads.bucket.state().stats;
+    }
+    Ok(())
 }
 
 /// Runs until all replicas are in sync and equal, and `check` passes.

@@ -81,6 +81,9 @@ fn clones_leave_the_bucket_to_the_original() -> Result<()> {
     let plan = with_bucket(single_node(), &bucket);
     let mut copied = plan.prepare()?;
     let mut snapshot = plan.prepare()?;
+    for clone in [&copied, &snapshot] {
+        fs::create_dir_all(clone.spec(1).data_dir())?;
+    }
     replace_dir(&original.spec(1).data_dir(), &copied.spec(1).data_dir())?;
     snapshot_volume(&original.spec(1).data_dir(), &snapshot.spec(1).data_dir())?;
 

@@ -112,12 +112,12 @@ async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
     state.budget =
         Budget::after(settings.round_bytes, cx.broker.clock.monotonic_ms() - started_ms, has_more, &settings);
 
-    damage::report_failed_reads(cx, &cx.tiering.status).await?;
     let updates = round?.updates;
     if !updates.is_empty() && cx.open_claim().is_some_and(|claim| !claim.is_open(generation)) {
         return Err(TieringError::GenerationClosed);
     }
     commit(cx, &updates).await?;
+    damage::report_failed_reads(cx, &cx.tiering.status).await?;
     Ok(if has_more { Next::AtOnce } else { Next::AfterInterval })
 }
 
@@ -132,7 +132,9 @@ async fn commit(cx: &Context, updates: &[HeadUpdate]) -> Result<(), TieringError
 fn eviction(round: &Result<Next, TieringError>) -> Option<Eviction> {
     match round {
         Ok(Next::AtOnce | Next::AfterInterval) | Err(TieringError::GenerationClosed) => Some(Eviction::Regular),
-        Err(TieringError::Bucket(_) | TieringError::Controller(_)) => Some(Eviction::ForSpace),
+        Err(TieringError::Bucket(_) | TieringError::Denied(_) | TieringError::Controller(_)) => {
+            Some(Eviction::ForSpace)
+        }
         Ok(Next::AfterClaim) | Err(_) => None,
     }
 }

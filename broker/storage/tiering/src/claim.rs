@@ -35,8 +35,12 @@ pub struct StoredClaim {
 /// Whether the broker does what the cluster needs once: the claim, the snapshots, the sweeps, and the refresh of
 /// partitions without a leader. It does no harm if two brokers believe that.
 pub fn maintains_bucket(image: &Image, broker: NodeId) -> bool {
-    let holder = image.tiering().lease().and_then(|lease| image.broker(lease.holder));
-    holder.into_iter().chain(image.brokers()).find(|first| first.is_active()).is_some_and(|first| first.id == broker)
+    let lease = image.tiering().lease();
+    // One that has started after the last renewal would have to wait.
+    let first = image.brokers().filter(|candidate| candidate.is_active()).min_by_key(|candidate| {
+        lease.map(|lease| (candidate.epoch > lease.last_broker_epoch, candidate.id != lease.holder))
+    });
+    first.is_some_and(|first| first.id == broker)
 }
 
 fn name(incarnation: u32) -> String {

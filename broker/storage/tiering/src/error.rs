@@ -25,6 +25,10 @@ pub enum TieringError {
     )]
     Unclaimed,
     #[error(
+        "the bucket is an older copy, or has lost its leases; check rsm.config.url, or run `millrace backup take-over`"
+    )]
+    BucketBehind,
+    #[error(
         "the bucket belongs to another cluster, with the id {0}; choose another prefix in rsm.config.url, or run `millrace backup restore`"
     )]
     Foreign(String),
@@ -95,7 +99,7 @@ impl TieringError {
     pub fn cause(&self) -> Option<Cause> {
         match self {
             TieringError::Missing(_) | TieringError::Damaged(_) => Some(Cause::Damage),
-            TieringError::Unclaimed => Some(Cause::Unclaimed),
+            TieringError::Unclaimed | TieringError::BucketBehind => Some(Cause::Unclaimed),
             TieringError::Foreign(_) => Some(Cause::Foreign),
             TieringError::Superseded => Some(Cause::Superseded),
             TieringError::AwaitsTakeover => Some(Cause::AwaitsTakeover),

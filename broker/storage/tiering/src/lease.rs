@@ -20,7 +20,7 @@ const FOLDER: &str = "leases";
 /// A listing that overlaps renewals must still find one of the newest.
 const KEPT: usize = 8;
 /// A broker that has just started may be a clone, so the original gets this many upload intervals to renew first.
-const START_INTERVALS: i64 = 2;
+const START_INTERVALS: i64 = 3;
 /// Any broker may take a lease that is older than both of these.
 const EXPIRY_INTERVALS: i64 = 4;
 const MIN_EXPIRY_MS: i64 = 10_000;
@@ -95,7 +95,11 @@ fn current(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, 
 /// Releases the claim if the bucket belongs to another history. Otherwise returns the lease that it has compared.
 pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<(Option<BucketLease>, Stored), TieringError> {
     let bucket = &*host.objects().bucket;
+    let accepted = current(host, claim)?.map_or(0, |lease| lease.sequence - 1);
     let newest = list(bucket).await?.pop();
+    if accepted > 0 && newest < Some((claim.generation.incarnation, accepted)) {
+        return Err(TieringError::BucketBehind);
+    }
 
     loop {
         let lease = current(host, claim)?;
@@ -151,18 +155,33 @@ pub(crate) async fn confirm(host: &impl Host, claim: BucketClaim) -> Result<bool
     Ok(true)
 }
 
-/// Whether this broker should renew the lease and write a snapshot.
-pub fn may_renew(host: &impl Host, claim: BucketClaim) -> bool {
-    let image = host.image();
-    let lease = image.tiering().lease();
-    let interval_ms = host.settings().upload_interval_ms;
-    // A time in the future comes from a wrong clock.
-    let age_ms = (host.now_ms() - lease.map_or(claim.opened_ms, |lease| lease.renewed_ms)).abs();
+/// Measures the age of the lease on one broker's monotonic clock, at most from its start.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Timer {
+    token: Option<u64>,
+    since_ms: i64,
+    age_ms: i64,
+}
 
-    if claim::maintains_bucket(&image, host.node_id()) {
-        lease.is_none() || is_renewed_since_start(host) || age_ms >= interval_ms.saturating_mul(START_INTERVALS)
-    } else {
-        host.has_leases() && age_ms >= interval_ms.saturating_mul(EXPIRY_INTERVALS).max(MIN_EXPIRY_MS)
+impl Timer {
+    pub fn observe(&mut self, host: &impl Host, monotonic_ms: i64) {
+        let token = host.image().tiering().newest_token();
+        let since_ms = if token == self.token { self.since_ms } else { monotonic_ms };
+        *self = Timer { token, since_ms, age_ms: monotonic_ms - since_ms };
+    }
+
+    /// Whether this broker should renew the lease and write a snapshot.
+    pub fn may_renew(self, host: &impl Host) -> bool {
+        let image = host.image();
+        let interval_ms = host.settings().upload_interval_ms;
+
+        if claim::maintains_bucket(&image, host.node_id()) {
+            image.tiering().lease().is_none()
+                || is_renewed_since_start(host)
+                || self.age_ms >= interval_ms.saturating_mul(START_INTERVALS)
+        } else {
+            host.has_leases() && self.age_ms >= interval_ms.saturating_mul(EXPIRY_INTERVALS).max(MIN_EXPIRY_MS)
+        }
     }
 }
 

@@ -25,7 +25,13 @@ impl Ownership {
         let verified = verify(host).await;
         match &verified {
             Ok(Some(claim)) if !self.is_confirmed => self.is_confirmed = lease::confirm(host, *claim).await?,
-            Ok(Some(_)) | Err(TieringError::Bucket(_) | TieringError::Controller(_) | TieringError::Interrupted) => {}
+            Ok(Some(_))
+            | Err(
+                TieringError::Bucket(_)
+                | TieringError::Denied(_)
+                | TieringError::Controller(_)
+                | TieringError::Interrupted,
+            ) => {}
             Ok(None) | Err(_) => self.is_confirmed = false,
         }
         Ok(verified?.map(|claim| claim.generation))

@@ -25,7 +25,8 @@ struct Server {
 
 async fn pause() {
     let mut has_paused = false;
-    std::future::poll_fn(|_| if std::mem::replace(&mut has_paused, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+    std::future::poll_fn(|_| if std::mem::replace(&mut has_paused, true) { Poll::Ready(()) } else { Poll::Pending })
+        .await;
 }
 
 fn finish<T>(work: impl Future<Output = T>) -> T {
@@ -45,7 +46,11 @@ impl Bucket for Server {
         pause().then(|()| self.stored.create_object(name, bytes)).boxed()
     }
 
-    fn get_object<'a>(&'a self, name: &'a str, range: Option<Range<u64>>) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
+    fn get_object<'a>(
+        &'a self,
+        name: &'a str,
+        range: Option<Range<u64>>,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         pause().then(|()| self.stored.get_object(name, range)).boxed()
     }
 
@@ -68,35 +73,52 @@ struct History {
 }
 
 impl Host for History {
-    fn node_id(&self) -> i32 { 1 }
+    fn node_id(&self) -> i32 {
+        1
+    }
 
-    fn broker_epoch(&self) -> i64 { self.broker_epoch }
+    fn broker_epoch(&self) -> i64 {
+        self.broker_epoch
+    }
 
-    fn image(&self) -> Arc<Image> { Arc::new(self.image.borrow().clone()) }
+    fn image(&self) -> Arc<Image> {
+        Arc::new(self.image.borrow().clone())
+    }
 
-    fn objects(&self) -> &Objects { &self.objects }
+    fn objects(&self) -> &Objects {
+        &self.objects
+    }
 
-    fn settings(&self) -> Settings { Settings::new(0) }
+    fn settings(&self) -> Settings {
+        Settings::new(0)
+    }
 
-    fn now_ms(&self) -> i64 { 0 }
+    fn now_ms(&self) -> i64 {
+        0
+    }
 
-    fn has_leases(&self) -> bool { true }
+    fn has_leases(&self) -> bool {
+        true
+    }
 
     async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
         let sequence = self.image().tiering().lease().map_or(1, |lease| lease.sequence + 1);
         let token = self.broker_epoch.unsigned_abs() << 32 | sequence;
-        let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch, renewed_ms: 0 };
+        let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch };
 
         self.image.borrow_mut().apply(&match command {
             TieringCommand::Renew { .. } => Record::BucketLease(Box::new(lease)),
-            TieringCommand::Release { .. } => Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM })),
+            TieringCommand::Release { .. } => {
+                Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM }))
+            }
             other => panic!("{other:?}"),
         });
         Ok(())
     }
 }
 
-const NEW_CLAIM: BucketClaim = BucketClaim { generation: Generation { incarnation: 0, number: 0 }, token: 7, opened_ms: 0, is_rolled_back: false };
+const NEW_CLAIM: BucketClaim =
+    BucketClaim { generation: Generation { incarnation: 0, number: 0 }, token: 7, opened_ms: 0, is_rolled_back: false };
 const CLAIM: BucketClaim = BucketClaim { generation: Generation { incarnation: 0, number: 1 }, ..NEW_CLAIM };
 
 fn establish(server: &Server, claim: BucketClaim) -> Result<(), TieringError> {
@@ -109,7 +131,11 @@ fn original() -> History {
 
     let mut image = Image::default();
     image.apply(&Record::BucketClaim(Box::new(CLAIM)));
-    History { broker_epoch: 1, image: image.into(), objects: Objects { bucket: Arc::new(server), pages: PageCache::new(0) } }
+    History {
+        broker_epoch: 1,
+        image: image.into(),
+        objects: Objects { bucket: Arc::new(server), pages: PageCache::new(0) },
+    }
 }
 
 /// Returns how many renewals succeeded.
@@ -170,4 +196,14 @@ fn a_new_cluster_does_not_claim_a_bucket_whose_claims_are_lost() {
     let server = Server::default();
     finish(server.put_object("snapshots/00000000-0000000000000001-2", Vec::new())).unwrap();
     assert!(matches!(establish(&server, NEW_CLAIM), Err(TieringError::Unclaimed)));
+}
+
+#[test]
+fn a_broker_does_not_use_an_older_copy_of_the_bucket() {
+    let owner = original();
+    let copy = original();
+    assert_eq!((finish(renew(&copy, 3)), finish(renew(&owner, 5))), (3, 5));
+
+    let misconfigured = History { objects: copy.objects, ..owner };
+    assert!(matches!(finish(Ownership::default().check(&misconfigured)), Err(TieringError::BucketBehind)));
 }

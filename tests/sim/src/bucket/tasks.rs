@@ -81,6 +81,7 @@ pub struct Context {
     status: Arc<Status>,
     ownership: Cell<Ownership>,
     verifier: Cell<Verifier>,
+    lease: RefCell<lease::Timer>,
     /// One command is under way at a time.
     submitting: tokio::sync::Mutex<()>,
     pub submission: RefCell<Submission>,
@@ -116,6 +117,7 @@ impl Tasks {
             status,
             ownership: Cell::default(),
             verifier: Cell::default(),
+            lease: RefCell::default(),
             submitting: tokio::sync::Mutex::default(),
             submission: RefCell::default(),
             has_changed: Cell::new(false),
@@ -259,8 +261,8 @@ impl Context {
             let Some(generation) = checked? else { return Ok(false) };
 
             let round = self.uploader.round(&self.image(), generation, &settings, self.now_ms()).await?;
-            damage::report_failed_reads(self, &self.status).await?;
             self.commit(round.updates).await?;
+            damage::report_failed_reads(self, &self.status).await?;
             if !round.has_more {
                 return Ok(true);
             }
@@ -344,7 +346,8 @@ impl Context {
     async fn write_snapshot(&self) -> Result<(), TieringError> {
         let image = self.image();
         let now_ms = self.now_ms();
-        let Some(claim) = self.open_claim().filter(|claim| lease::may_renew(self, *claim)) else { return Ok(()) };
+        self.lease.borrow_mut().observe(self, now_ms);
+        let Some(claim) = self.open_claim().filter(|_| self.lease.borrow().may_renew(self)) else { return Ok(()) };
         let Some(snapshot) = Snapshot::of(&image, Bytes::new()) else { return Ok(()) };
 
         let bucket = &*self.objects.bucket;

@@ -147,7 +147,7 @@ impl World {
             // A sweep keeps the objects of a backup only as long as those of a snapshot of the same age.
             uploads.bucket.undelete();
             // As after snapshots of all volumes.
-            uploads.is_silent_copy = claim.token % 2 == 0;
+            uploads.is_silent_copy = !claim.token.is_multiple_of(4);
             let is_rolled_back = !uploads.is_silent_copy;
             cut.image.apply(&Record::BucketClaim(Box::new(BucketClaim { is_rolled_back, ..claim })));
         }

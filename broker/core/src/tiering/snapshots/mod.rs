@@ -30,7 +30,7 @@ const STOP_POLL: Duration = Duration::from_millis(20);
 const POLLS_PER_UPLOAD: u32 = 25;
 
 pub async fn run(cx: Context) {
-    let mut task = Task { coordinator: Coordinator::new(cx.broker.clone()), cx, partial_since: None };
+    let mut task = Task::new(cx);
 
     loop {
         let started = Instant::now();
@@ -50,7 +50,7 @@ pub async fn run(cx: Context) {
 /// Has all brokers upload at once, and writes a whole snapshot.
 pub async fn write_last(cx: Context) {
     let stop_ms = cx.now_ms();
-    let mut task = Task { coordinator: Coordinator::new(cx.broker.clone()), cx, partial_since: None };
+    let mut task = Task::new(cx);
 
     let why = match timeout(STOP_TIMEOUT, task.last_snapshot(stop_ms)).await {
         Ok(Ok(())) => return tracing::info!("the bucket has a snapshot from this stop"),
@@ -63,20 +63,31 @@ pub async fn write_last(cx: Context) {
 struct Task {
     cx: Context,
     coordinator: Coordinator,
+    lease: lease::Timer,
     /// The first partial snapshot after the last whole one.
     partial_since: Option<Instant>,
 }
 
 impl Task {
+    fn new(cx: Context) -> Task {
+        Task {
+            coordinator: Coordinator::new(cx.broker.clone()),
+            cx,
+            lease: lease::Timer::default(),
+            partial_since: None,
+        }
+    }
+
     async fn snapshot(&mut self) -> Result<(), TieringError> {
         let cx = self.cx.clone();
-        let Some(claim) = cx.open_claim().filter(|claim| lease::may_renew(&cx, *claim)) else {
+        self.lease.observe(&cx, cx.broker.clock.monotonic_ms());
+        let Some(claim) = cx.open_claim().filter(|_| self.lease.may_renew(&cx)) else {
             self.partial_since = None;
             return Ok(());
         };
         // A cluster that has lost the bucket must not pause its clients.
         cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await?;
-        if !cx.maintains_bucket() {
+        if !cx.maintains_bucket() || !lease::is_renewed_since_start(&cx) {
             cx.run(async move |cx| lease::renew(cx, claim).await).await?;
         }
 

@@ -166,6 +166,11 @@ impl Partition {
 
     /// Evicts the records up to `last_offset` if the bucket has them all, and returns whether it does. Blocks on disk.
     pub(crate) fn evict_damaged(&self, last_offset: i64) -> bool {
+        let is_rolled_back = self.shared().image().tiering().claim().is_some_and(|claim| claim.is_rolled_back);
+        if is_rolled_back || self.shared().pending.uploads.lock().has_ended {
+            return false;
+        }
+
         let is_uploaded = self.is_evictable() && last_offset < self.evictable_end();
         is_uploaded && self.log().set_log_start(last_offset + 1).is_ok()
     }

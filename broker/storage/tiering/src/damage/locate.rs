@@ -8,10 +8,10 @@ use millrace_metadata::Image;
 use millrace_metadata::tiering::{Damage, DamageUpdate, Location, ObjectId, RemoteHead, TieringCommand};
 
 use crate::error::TieringError;
-use crate::format::{CHUNK, DATA_FOLDER, Entry, Page, parse_object_name};
+use crate::format::{CHUNK, DATA_FOLDER, Entry, parse_object_name};
 use crate::host::Host;
 use crate::object_set::ObjectSet;
-use crate::objects::Objects;
+use crate::objects::{Objects, PageCache};
 use crate::status::Status;
 
 const CONCURRENT_PARTITIONS: usize = 16;
@@ -30,9 +30,10 @@ pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringEr
         }
     }
 
+    let uncached = Objects { bucket: objects.bucket.clone(), pages: PageCache::new(0) };
     let mut losses = Losses::new();
     let mut results = stream::iter(image.tiering().heads())
-        .map(async |(key, head)| (*key, locate(objects, head, |id| !stored.contains(id)).await))
+        .map(async |(key, head)| (*key, locate(&uncached, head, |id| !stored.contains(id)).await))
         .buffer_unordered(CONCURRENT_PARTITIONS);
     while let Some((key, damage)) = results.next().await {
         losses.extend(damage?.map(|damage| (key, damage)));
@@ -60,9 +61,9 @@ async fn locate(
             if entry.level <= CHUNK {
                 continue;
             }
-            match objects.read(entry.location, |bytes| Page::decode(&bytes)).await {
+            match objects.page(entry.location).await {
                 Ok(page) => {
-                    entries.extend(page.entries.into_iter().filter_map(|child| within(child, &entry)));
+                    entries.extend(page.entries.iter().filter_map(|child| within(*child, &entry)));
                     continue;
                 }
                 Err(TieringError::Missing(_) | TieringError::Damaged(_)) => {}

@@ -133,9 +133,7 @@ impl Uploader {
         }
         match unavailable {
             Some(error) if round.updates.is_empty() => Err(error),
-            _ => {
-                Ok(Round { has_more: (round.has_more || unavailable.is_some()) && !round.updates.is_empty(), ..round })
-            }
+            _ => Ok(Round { has_more: round.has_more && !round.updates.is_empty(), ..round }),
         }
     }
 
