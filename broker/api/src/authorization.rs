@@ -74,8 +74,11 @@ impl<N: Node + ?Sized> Cx<N> {
         if self.is_managed_client() {
             return Some(Decision::InterBrokerOnly);
         }
+        if self.cluster_basis(operation) == Some(Basis::OpenDefault) {
+            return Some(Decision::NeedsAcl);
+        }
 
-        (self.cluster_basis(operation) == Some(Basis::OpenDefault)).then_some(Decision::NeedsAcl)
+        None
     }
 }
 

@@ -22,18 +22,14 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
         return Ok(());
     }
 
-    let names_anonymous = |decision: Decision<'_>| match decision {
-        Decision::Allowed(acl) => acl.principal == anonymous.to_string(),
-        other => matches!(other, Decision::SuperUser),
-    };
-
-    if cx.node().authorizer().decide(
+    let is_granted = cx.node().authorizer().decide(
         cx.subject(),
         Operation::Alter,
         ResourceKind::Cluster,
         CLUSTER_NAME,
-        names_anonymous,
-    ) {
+        |decision| allows_by_name(decision, &anonymous),
+    );
+    if is_granted {
         return Ok(());
     }
 
@@ -42,6 +38,13 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
         cx.conn.listener
     );
     Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
+}
+
+fn allows_by_name(decision: Decision<'_>, principal: &Principal) -> bool {
+    match decision {
+        Decision::Allowed(acl) => acl.principal == principal.to_string(),
+        other => matches!(other, Decision::SuperUser),
+    }
 }
 
 /// Without an authorizer, an admitted client may do everything. It must then meet the brokers' rules.

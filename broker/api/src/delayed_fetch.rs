@@ -214,38 +214,45 @@ impl ReadResult {
 /// state change or the timeout, and reads again.
 pub async fn read(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
     let started = Instant::now();
-    let awaits_remote = |results: &[ReadResult]| results.iter().any(|result| result.awaits_remote);
-    let deadline = |results: &[ReadResult]| {
-        let needs_remote = awaits_remote(results) && results.iter().all(|result| result.bytes == 0);
-        started + if needs_remote { limits.max_wait.max(limits.remote_wait) } else { limits.max_wait }
-    };
     let mut results = read_once(items, limits, memory).await;
-    while !items.is_empty() && Instant::now() < deadline(&results) && !is_enough(&results, limits) {
-        // A marker is small, but makes its whole transaction readable.
-        let is_blocked =
-            |r: &ReadResult| limits.isolation == Isolation::ReadCommitted && r.last_stable_offset < r.high_watermark;
+    while !items.is_empty() && Instant::now() < started + max_wait(&results, limits) && !is_enough(&results, limits) {
         let bytes: usize = results.iter().map(|result| result.available).sum();
+        // A marker is small, but makes its whole transaction readable.
         let delayed =
-            DelayedFetch::new(if results.iter().any(is_blocked) { 1 } else { limits.min_bytes.max(1) - bytes });
+            DelayedFetch::new(if is_blocked_by_txn(&results, limits) { 1 } else { limits.min_bytes.max(1) - bytes });
         for (item, result) in items.iter().zip(&results) {
             if let Ok(partition) = &item.partition {
                 partition.watch(&delayed, result.seen);
             }
         }
 
-        let deadline = deadline(&results);
+        let deadline = started + max_wait(&results, limits);
         drop(results);
         let _ = tokio::time::timeout_at(deadline, delayed.woken()).await;
         drop(delayed);
         results = read_once(items, limits, memory).await;
 
         // Only records of open transactions, and loads for other fetches, can wake a fetch without being readable.
-        if !results.iter().any(is_blocked) && !awaits_remote(&results) {
+        if !is_blocked_by_txn(&results, limits) && !awaits_remote(&results) {
             break;
         }
     }
 
     results
+}
+
+fn max_wait(results: &[ReadResult], limits: Limits) -> Duration {
+    let needs_remote = awaits_remote(results) && results.iter().all(|result| result.bytes == 0);
+    if needs_remote { limits.max_wait.max(limits.remote_wait) } else { limits.max_wait }
+}
+
+fn awaits_remote(results: &[ReadResult]) -> bool {
+    results.iter().any(|result| result.awaits_remote)
+}
+
+fn is_blocked_by_txn(results: &[ReadResult], limits: Limits) -> bool {
+    limits.isolation == Isolation::ReadCommitted
+        && results.iter().any(|result| result.last_stable_offset < result.high_watermark)
 }
 
 /// Records fetched bytes and failed fetches in the partitions' metrics.
@@ -268,8 +275,8 @@ pub fn is_enough(results: &[ReadResult], limits: Limits) -> bool {
 
 /// Reads all partitions in order, without waiting for new data.
 pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
-    let max_bytes = |item: &PartitionRead| usize::try_from(item.params.max_bytes).unwrap_or(0);
-    let requested_bytes = items.iter().map(max_bytes).fold(0, usize::saturating_add);
+    let max_bytes = items.iter().map(|item| usize::try_from(item.params.max_bytes).unwrap_or(0));
+    let requested_bytes = max_bytes.fold(0, usize::saturating_add);
     let reservation = memory.hold(requested_bytes.min(limits.max_bytes));
     let mut remaining = reservation.bytes();
     let mut throttled_remaining = limits.throttled_bytes;

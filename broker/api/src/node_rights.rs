@@ -20,13 +20,7 @@ pub(crate) enum Basis {
 impl<N: Node + ?Sized> Cx<N> {
     /// `None` if the authorizer denies `operation` on the cluster.
     pub(crate) fn cluster_basis(&self, operation: Operation) -> Option<Basis> {
-        let basis = |decision: Decision<'_>| match decision {
-            Decision::Unguarded => Some(Basis::NoAuthorizer),
-            Decision::SuperUser => Some(Basis::SuperUser),
-            Decision::Open => Some(Basis::OpenDefault),
-            other => other.allow().then_some(Basis::Rule),
-        };
-        self.node().authorizer().decide(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME, basis)
+        self.node().authorizer().decide(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME, basis_of)
     }
 
     /// Whether the request arrived where nodes connect to each other.
@@ -48,9 +42,12 @@ impl<N: Node + ?Sized> Cx<N> {
     /// Whether the request is from the AWS front end of a broker, which has authorized its own caller.
     #[inline]
     pub fn is_front_end(&self) -> bool {
-        let is_unguarded =
-            || self.is_on_node_listener() && self.cluster_basis(Operation::ClusterAction) == Some(Basis::NoAuthorizer);
-        self.claims_front_end() && (self.is_authenticated_node() || is_unguarded())
+        if !self.claims_front_end() {
+            return false;
+        }
+
+        self.is_authenticated_node()
+            || (self.is_on_node_listener() && self.cluster_basis(Operation::ClusterAction) == Some(Basis::NoAuthorizer))
     }
 
     pub(crate) fn is_authenticated_node(&self) -> bool {
@@ -72,5 +69,15 @@ impl<N: Node + ?Sized> Cx<N> {
                 *principal == Principal::anonymous() && self.node().authorizer().names_node_address(self.subject())
             }
         }
+    }
+}
+
+fn basis_of(decision: Decision<'_>) -> Option<Basis> {
+    match decision {
+        Decision::Unguarded => Some(Basis::NoAuthorizer),
+        Decision::SuperUser => Some(Basis::SuperUser),
+        Decision::Open => Some(Basis::OpenDefault),
+        other if other.allow() => Some(Basis::Rule),
+        _ => None,
     }
 }

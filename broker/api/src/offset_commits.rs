@@ -29,19 +29,22 @@ impl Plan {
 
             let allowed = cx.allows_topic(Operation::Read, name);
             let known = image.topic(name);
-            let accepted = partitions.filter(|partition| {
-                let error = match known.and_then(|known| known.partition(partition.index)) {
-                    _ if !allowed => Some(ErrorCode::TopicAuthorizationFailed),
-                    Some(_) => None,
-                    None => Some(ErrorCode::UnknownTopicOrPartition),
-                };
-                errors.push(error);
-                error.is_none()
-            });
+            let mut accepted = Vec::new();
+            for partition in partitions {
+                if !allowed {
+                    errors.push(Some(ErrorCode::TopicAuthorizationFailed));
+                } else if known.and_then(|known| known.partition(partition.index)).is_none() {
+                    errors.push(Some(ErrorCode::UnknownTopicOrPartition));
+                } else {
+                    errors.push(None);
+                    accepted.push(partition);
+                }
+            }
 
-            let partitions: Vec<CommitPartition> = accepted.collect();
-            if let Some(known) = known.filter(|_| !partitions.is_empty()) {
-                commits.push(CommitTopic { name: name.to_owned(), id: known.id, partitions });
+            if let Some(known) = known
+                && !accepted.is_empty()
+            {
+                commits.push(CommitTopic { name: name.to_owned(), id: known.id, partitions: accepted });
             }
         }
 

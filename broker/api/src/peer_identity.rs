@@ -17,17 +17,16 @@ impl Cx {
             return Ok(());
         }
 
-        let check = |certificate: Option<&_>| {
+        let verified = self.conn.is_node(node, |certificate| {
             let Some(tls) = self.broker.security.tls.get(&self.conn.listener) else { return Ok(()) };
             let image = self.broker.image();
             let endpoint = image.broker(node).and_then(|broker| broker.endpoint(&self.conn.listener));
             let hosts: Vec<&str> = endpoint.iter().map(|endpoint| endpoint.host.as_str()).collect();
             tls.context().check_node(certificate, node, &hosts)
-        };
+        });
 
-        let describe = |reason: NodeCertError| {
+        verified.map_err(|reason: NodeCertError| {
             ApiError::new(ErrorCode::ClusterAuthorizationFailed, format!("it fetches as node {node}: {reason}"))
-        };
-        self.conn.is_node(node, check).map_err(describe)
+        })
     }
 }

@@ -65,8 +65,7 @@ pub(crate) fn is_known_valid(broker: &Broker, topic: &str, validation: SchemaVal
 
     let mut rest = batch.payload();
     let mut valid = Claims { key: Claim::Null, value: Claim::Null };
-    let expect = |valid: Claims| [Expected::of(validation.key, valid.key), Expected::of(validation.value, valid.value)];
-    let mut expected = expect(valid);
+    let mut expected = expected_fields(validation, valid);
 
     for _ in 0..batch.count() {
         if let Some(next) = skip_expected(rest, expected) {
@@ -84,9 +83,13 @@ pub(crate) fn is_known_valid(broker: &Broker, topic: &str, validation: SchemaVal
 
         rest = &rest[source.position() as usize..];
         valid = Claims { key, value };
-        expected = expect(valid);
+        expected = expected_fields(validation, valid);
     }
     true
+}
+
+fn expected_fields(validation: SchemaValidation, valid: Claims) -> [Expected; 2] {
+    [Expected::of(validation.key, valid.key), Expected::of(validation.value, valid.value)]
 }
 
 /// What makes a key or value valid without another lookup, besides null.
@@ -99,8 +102,11 @@ enum Expected {
 
 impl Expected {
     fn of(rule: SchemaRule, valid: Claim) -> Expected {
+        if !rule.is_enabled {
+            return Expected::Anything;
+        }
+
         match valid {
-            _ if !rule.is_enabled => Expected::Anything,
             Claim::Id(SchemaId::Number(id)) => {
                 let [a, b, c, d] = id.to_be_bytes();
                 Expected::Prefix([0, a, b, c, d])
@@ -135,7 +141,7 @@ fn skip_expected(records: &[u8], expected: [Expected; 2]) -> Option<&[u8]> {
     }
 
     let has_headers = source.byte().ok()? != 0;
-    (!has_headers).then(|| &records[source.position() as usize..])
+    if has_headers { None } else { Some(&records[source.position() as usize..]) }
 }
 
 /// Returns the batch if all its ids are valid. Asks the registry before it rejects one.
@@ -147,11 +153,11 @@ pub(crate) async fn check(
 ) -> Result<BytesMut, ProduceError> {
     let validator = Validator::new(broker, topic, config.schemas).ok_or_else(unavailable)?;
     let permit = broker.validation_permit().await;
-    let scan = move || {
+    let scan = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         find_claims(&records, &config).map(|found| (found, records))
-    };
-    let (mut found, records) = tokio::task::spawn_blocking(scan).await.map_err(|_| unavailable())??;
+    });
+    let (mut found, records) = scan.await.map_err(|_| unavailable())??;
 
     found.retain(|(part, claim), _| !validator.allows(*part, *claim));
     let unknown: Vec<_> =
@@ -188,7 +194,9 @@ fn collect(mut source: impl Source, count: i32, validation: SchemaValidation) ->
         for (part, claim) in [(Part::Key, key), (Part::Value, value)] {
             if rule(validation, part).is_enabled {
                 let indexes = found.entry((part, claim)).or_default();
-                indexes.extend((indexes.len() < MAX_RECORD_ERRORS).then_some(index));
+                if indexes.len() < MAX_RECORD_ERRORS {
+                    indexes.push(index);
+                }
             }
         }
 

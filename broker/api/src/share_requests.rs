@@ -101,19 +101,12 @@ impl<'a> Sender<'a> {
         may_renew: bool,
     ) -> (impl Future<Output = Outcomes> + use<>, bool) {
         let mut is_contended = false;
-        let mut start = |(topic, partition): TopicPartition, batches: &[AcknowledgementBatch]| {
-            if batches.is_empty() {
-                return Ok(None);
-            }
-            AcknowledgementBatch::validate(batches, may_renew)?;
-            self.replica((topic, partition))?;
-            let key = ShareKey { group: session.group.clone(), topic, partition };
-            let hosted = self.cx.broker.fetch.share_partitions.get(&key).ok_or(ErrorCode::InvalidRecordState)?;
-            is_contended |= hosted.has_waiting_fetches();
-            Ok::<_, ErrorCode>(Some(hosted.acknowledge(session.owner, batches, &self.rules)))
-        };
+        let mut started = Vec::with_capacity(all.len());
+        for (&partition, batches) in all {
+            let durable = self.start_acknowledge(session, partition, batches, may_renew, &mut is_contended);
+            started.push((partition, durable));
+        }
 
-        let started: Vec<_> = all.iter().map(|(partition, batches)| (*partition, start(*partition, batches))).collect();
         let finished = started.into_iter().map(|(partition, started)| async move {
             match started {
                 Ok(Some(durable)) => (partition, durable.await),
@@ -122,6 +115,26 @@ impl<'a> Sender<'a> {
             }
         });
         (join_all(finished), is_contended)
+    }
+
+    fn start_acknowledge(
+        &self,
+        session: &SessionView,
+        (topic, partition): TopicPartition,
+        batches: &[AcknowledgementBatch],
+        may_renew: bool,
+        is_contended: &mut bool,
+    ) -> Result<Option<impl Future<Output = Result<(), ApiError>> + use<>>, ErrorCode> {
+        if batches.is_empty() {
+            return Ok(None);
+        }
+
+        AcknowledgementBatch::validate(batches, may_renew)?;
+        self.replica((topic, partition))?;
+        let key = ShareKey { group: session.group.clone(), topic, partition };
+        let hosted = self.cx.broker.fetch.share_partitions.get(&key).ok_or(ErrorCode::InvalidRecordState)?;
+        *is_contended |= hosted.has_waiting_fetches();
+        Ok(Some(hosted.acknowledge(session.owner, batches, &self.rules)))
     }
 
     /// The leader's id and epoch if `error` tells the client to look for it (KIP-951). Adds its address to `nodes`.
@@ -158,7 +171,10 @@ pub fn by_topic<T>(partitions: impl IntoIterator<Item = (TopicPartition, T)>) ->
 
 /// The error code and message of a result.
 pub fn status<T>(result: &Result<T, ApiError>) -> (i16, Option<String>) {
-    result.as_ref().map_or_else(|error| (error.code.code(), Some(error.message.clone())), |_| (0, None))
+    match result {
+        Ok(_) => (0, None),
+        Err(error) => (error.code.code(), Some(error.message.clone())),
+    }
 }
 
 /// Like [`status`], without a message that only repeats the code.

@@ -26,17 +26,18 @@ pub(crate) use topics;
 pub async fn execute(cx: &Cx, group: &str, topics: Topics<Result<StateRequest, ErrorCode>>) -> Topics<Outcome> {
     let group = &group.into();
     let enabled = &features::require_share_groups(&cx.broker.image());
-    let run = |topic: [u8; 16], (partition, request): (i32, Result<StateRequest, ErrorCode>)| async move {
-        let key = ShareKey { group: std::sync::Arc::clone(group), topic: topic.into(), partition };
-        let outcome = async {
-            enabled.clone()?;
-            cx.broker.coordinators.share.execute(&key, &request?).await
-        };
-        (partition, outcome.await)
-    };
 
     let topics = topics.into_iter().map(|(topic, partitions)| async move {
-        (topic, join_all(partitions.into_iter().map(|partition| run(topic, partition))).await)
+        let outcomes = partitions.into_iter().map(|(partition, request)| async move {
+            let key = ShareKey { group: std::sync::Arc::clone(group), topic: topic.into(), partition };
+            let outcome = match (enabled, request) {
+                (Err(error), _) => Err(error.clone()),
+                (Ok(()), Err(code)) => Err(code.into()),
+                (Ok(()), Ok(request)) => cx.broker.coordinators.share.execute(&key, &request).await,
+            };
+            (partition, outcome)
+        });
+        (topic, join_all(outcomes).await)
     });
     join_all(topics).await
 }

@@ -72,13 +72,18 @@ fn check(cx: &Cx, topics: &[AddPartitionsToTxnTopic], may_write: impl Fn(&str) -
 
         partitions.entry(topic.name.to_string()).or_default().extend(&topic.partitions);
         for index in &topic.partitions {
-            let code = match image.partition(&topic.name, *index).filter(|_| !is_recreated) {
-                _ if !is_allowed => ErrorCode::TopicAuthorizationFailed,
-                None => ErrorCode::UnknownTopicOrPartition,
-                // The leader has seen a promotion that this broker has not applied yet.
-                Some(_) if is_read_only && leaders_id.is_some() => ErrorCode::UnknownTopicOrPartition,
-                Some(_) if is_read_only => ErrorCode::PolicyViolation,
-                Some(_) => ErrorCode::OperationNotAttempted,
+            let code = if !is_allowed {
+                ErrorCode::TopicAuthorizationFailed
+            } else if image.partition(&topic.name, *index).is_none() || is_recreated {
+                ErrorCode::UnknownTopicOrPartition
+            } else if is_read_only {
+                match leaders_id {
+                    // The leader has seen a promotion that this broker has not applied yet.
+                    Some(_) => ErrorCode::UnknownTopicOrPartition,
+                    None => ErrorCode::PolicyViolation,
+                }
+            } else {
+                ErrorCode::OperationNotAttempted
             };
             codes.insert((topic.name.to_string(), *index), code);
         }
@@ -91,21 +96,26 @@ fn topic_results(
     version: i16,
     outcome: &Result<Refused, ErrorCode>,
 ) -> Vec<AddPartitionsToTxnTopicResult> {
-    let topic_result = |topic: &AddPartitionsToTxnTopic| {
-        let partition_result = |index: &i32| {
-            let error = match outcome {
-                Ok(refused) => refused.get(&(topic.name.to_string(), *index)).copied().unwrap_or(ErrorCode::None),
-                Err(error) => for_version(*error, version, PRODUCER_FENCED),
-            };
-            AddPartitionsToTxnPartitionResult::default()
-                .with_partition_index(*index)
-                .with_partition_error_code(error.code())
-        };
-        let partitions = topic.partitions.iter().map(partition_result).collect();
-        AddPartitionsToTxnTopicResult::default().with_name(topic.name.clone()).with_results_by_partition(partitions)
-    };
+    topics.iter().map(|topic| topic_result(topic, version, outcome)).collect()
+}
 
-    topics.iter().map(topic_result).collect()
+fn topic_result(
+    topic: &AddPartitionsToTxnTopic,
+    version: i16,
+    outcome: &Result<Refused, ErrorCode>,
+) -> AddPartitionsToTxnTopicResult {
+    let partitions = topic.partitions.iter().map(|index| {
+        let error = match outcome {
+            Ok(refused) => refused.get(&(topic.name.to_string(), *index)).copied().unwrap_or(ErrorCode::None),
+            Err(error) => for_version(*error, version, PRODUCER_FENCED),
+        };
+        AddPartitionsToTxnPartitionResult::default()
+            .with_partition_index(*index)
+            .with_partition_error_code(error.code())
+    });
+    AddPartitionsToTxnTopicResult::default()
+        .with_name(topic.name.clone())
+        .with_results_by_partition(partitions.collect())
 }
 
 pub fn refuse(request: &AddPartitionsToTxnRequest, version: i16, error: ErrorCode) -> AddPartitionsToTxnResponse {

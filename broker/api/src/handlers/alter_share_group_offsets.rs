@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_core::share::group_state;
-use millrace_metadata::{ApiError, ErrorCode, TopicId};
+use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 use millrace_security::Operation;
 use millrace_wire::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequestPartition as Asked;
 use millrace_wire::messages::alter_share_group_offsets_response::{
@@ -35,26 +35,26 @@ fn response(topics: Result<Vec<Topic>, ApiError>) -> AlterShareGroupOffsetsRespo
 async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
     let groups = cx.authorize_share_group(Operation::Read, &request.group_id)?;
     let image = cx.broker.image();
-    let lookup = |name: &str| {
-        cx.authorize_topic(Operation::Read, name)?;
-        image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
-    };
-    let check = |topic: Result<TopicId, ErrorCode>, asked: &Asked| {
-        let partition = (topic?, asked.partition_index);
-        image.partition_by_id(partition).map(|_| partition).ok_or(ErrorCode::UnknownTopicOrPartition)
-    };
-    let topics: Vec<_> = request.topics.iter().map(|topic| (topic, lookup(&topic.topic_name))).collect();
+    let topics: Vec<_> =
+        request.topics.iter().map(|topic| (topic, readable_topic(cx, &image, &topic.topic_name))).collect();
     let mut offsets = BTreeMap::new();
     for (topic, id) in &topics {
-        offsets.extend(topic.partitions.iter().filter_map(|asked| Some((check(*id, asked).ok()?, asked.start_offset))));
+        for asked in &topic.partitions {
+            if let Ok(partition) = existing_partition(&image, *id, asked) {
+                offsets.insert(partition, asked.start_offset);
+            }
+        }
     }
 
     let change = groups.reset_share_offsets(&request.group_id, offsets).await?;
     let failures = group_state::apply(&cx.broker, change).await?;
     let altered = topics.into_iter().map(|(topic, id)| {
         let partitions = topic.partitions.iter().map(|asked| {
-            let result =
-                check(id, asked).map_err(ApiError::from).and_then(|p| failures.get(&p).cloned().map_or(Ok(()), Err));
+            let result = match existing_partition(&image, id, asked).map(|partition| failures.get(&partition)) {
+                Ok(None) => Ok(()),
+                Ok(Some(failure)) => Err(failure.clone()),
+                Err(code) => Err(ApiError::from(code)),
+            };
             let (error_code, error_message) = status(&result);
             Partition { partition_index: asked.partition_index, error_code, error_message }
         });
@@ -66,4 +66,18 @@ async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<T
     });
 
     Ok(altered.collect())
+}
+
+fn readable_topic(cx: &Cx, image: &Image, name: &str) -> Result<TopicId, ErrorCode> {
+    cx.authorize_topic(Operation::Read, name)?;
+    image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+fn existing_partition(
+    image: &Image,
+    topic: Result<TopicId, ErrorCode>,
+    asked: &Asked,
+) -> Result<(TopicId, i32), ErrorCode> {
+    let partition = (topic?, asked.partition_index);
+    image.partition_by_id(partition).map(|_| partition).ok_or(ErrorCode::UnknownTopicOrPartition)
 }

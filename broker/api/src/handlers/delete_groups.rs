@@ -17,26 +17,28 @@ pub fn handle(
     request: DeleteGroupsRequest,
 ) -> impl Future<Output = Response<DeleteGroupsResponse>> + Send + 'static {
     let mut seen = BTreeSet::new();
-    let distinct = request.groups_names.into_iter().filter(|id| seen.insert(id.clone()));
-    let deletions: Vec<_> = distinct
-        .map(|id| {
-            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| {
-                if groups.is_share_group(&id) {
-                    Either::Left(group_state::delete_group(cx.broker.clone(), id.clone()))
-                } else {
-                    Either::Right(groups.delete_group(&id))
-                }
-            });
+    let mut deletions = Vec::new();
+    for id in request.groups_names {
+        if !seen.insert(id.clone()) {
+            continue;
+        }
 
-            async move {
-                let error = match deleted {
-                    Ok(deleted) => deleted.await.err().unwrap_or(ErrorCode::None),
-                    Err(error) => error,
-                };
-                result(id, error)
+        let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| {
+            if groups.is_share_group(&id) {
+                Either::Left(group_state::delete_group(cx.broker.clone(), id.clone()))
+            } else {
+                Either::Right(groups.delete_group(&id))
             }
-        })
-        .collect();
+        });
+
+        deletions.push(async move {
+            let error = match deleted {
+                Ok(deleted) => deleted.await.err().unwrap_or(ErrorCode::None),
+                Err(error) => error,
+            };
+            result(id, error)
+        });
+    }
 
     async move { Response::Send(DeleteGroupsResponse { results: join_all(deletions).await, throttle_time_ms: 0 }) }
 }

@@ -74,8 +74,11 @@ async fn advance_all(
     topic: &Granted<&str>,
     offsets: BTreeMap<i32, i64>,
 ) -> Vec<(i32, Advanced)> {
-    let advance = |(index, offset)| async move { (index, advance_log_start(cx, image, topic, index, offset).await) };
-    stream::iter(offsets).map(advance).buffered(CONCURRENT_DELETIONS).collect().await
+    stream::iter(offsets)
+        .map(|(index, offset)| async move { (index, advance_log_start(cx, image, topic, index, offset).await) })
+        .buffered(CONCURRENT_DELETIONS)
+        .collect()
+        .await
 }
 
 async fn advance_log_start(cx: &Cx, image: &Image, topic: &Granted<&str>, index: i32, offset: i64) -> Advanced {

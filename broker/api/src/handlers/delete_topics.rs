@@ -62,13 +62,16 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
 
     for topic in &request.topics {
         let id = topic_id(topic.topic_id);
-        let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
         match (&topic.name, id.is_zero()) {
-            (None, true) => results.push(result(None, id, &invalid("Neither topic name nor id were specified."))),
+            (None, true) => {
+                let error = ApiError::new(ErrorCode::InvalidRequest, "Neither topic name nor id were specified.");
+                results.push(result(None, id, &error));
+            }
             (None, false) => *ids.entry(id).or_default() += 1,
             (Some(name), true) => *names.entry(name.to_string()).or_default() += 1,
             (Some(name), false) => {
-                let error = invalid("You may not specify both topic name and topic id.");
+                let error =
+                    ApiError::new(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id.");
                 results.push(result(Some(name), id, &error));
             }
         }
@@ -154,11 +157,8 @@ async fn delete(
     results: &mut Vec<DeletableTopicResult>,
 ) {
     let topics = to_delete.keys().map(|id| TopicRef::Id(*id)).collect();
-    let fail_all = |results: &mut Vec<DeletableTopicResult>, error: &ApiError| {
-        results.extend(to_delete.iter().map(|(id, name)| result(Some(name), *id, error)));
-    };
 
-    match cx.node().submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
+    let error = match cx.node().submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
         Ok(Reply::DeleteTopics(replies)) => {
             for reply in replies {
                 results.push(match reply {
@@ -167,10 +167,13 @@ async fn delete(
                     Err((TopicRef::Name(name), error)) => result(Some(&name), TopicId::ZERO, &error),
                 });
             }
+            return;
         }
-        Ok(_) => fail_all(results, &ErrorCode::UnknownServerError.into()),
-        Err(error) => fail_all(results, &error),
-    }
+        Ok(_) => ErrorCode::UnknownServerError.into(),
+        Err(error) => error,
+    };
+
+    results.extend(to_delete.iter().map(|(id, name)| result(Some(name), *id, &error)));
 }
 
 fn result(name: Option<&str>, id: TopicId, error: &ApiError) -> DeletableTopicResult {

@@ -20,6 +20,7 @@ use millrace_wire::fetch::{
 use millrace_wire::follower_fetch::REPAIR_REPLICA_ID;
 use millrace_wire::messages::FetchRequest;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::convert::topic_id;
 use crate::delayed_fetch::{self, Limits, PartitionRead, ReadResult, Requester};
@@ -170,12 +171,11 @@ impl ReplicationThrottle {
     fn now(cx: &Cx) -> Self {
         let throttles = &cx.broker.replication.throttles;
         let now_ms = cx.broker.clock.monotonic_ms();
-        let wait = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         let rate = cx.broker.config.current().replication.leader_rate;
         Self {
-            throttled: rate.and_then(|rate| wait(throttles.leader.wait_ms(rate, now_ms))),
+            throttled: rate.and_then(|rate| nonzero_delay(throttles.leader.wait_ms(rate, now_ms))),
             slice: rate.map(|rate| throttles.leader.max_response_bytes(rate, now_ms)),
-            catching_up: wait(throttles.catch_up.wait_ms(now_ms)),
+            catching_up: nonzero_delay(throttles.catch_up.wait_ms(now_ms)),
         }
     }
 
@@ -183,6 +183,10 @@ impl ReplicationThrottle {
     fn shortest(self) -> Option<Duration> {
         self.throttled.into_iter().chain(self.catching_up).min()
     }
+}
+
+fn nonzero_delay(ms: u64) -> Option<Duration> {
+    if ms > 0 { Some(Duration::from_millis(ms)) } else { None }
 }
 
 /// Whether the topic lists the leader's own replica of the partition as throttled.
@@ -202,7 +206,7 @@ fn rack(cx: &Cx, request: &FetchRequest, replica: i32) -> Option<String> {
     let config = cx.broker.config.current();
     let eligible = replica == CONSUMER && cx.version() >= RACKS && config.replication.rack_aware;
     let other_rack = eligible && !request.rack_id.is_empty() && config.rack.as_deref() != Some(&*request.rack_id);
-    other_rack.then(|| request.rack_id.to_string())
+    if other_rack { Some(request.rack_id.to_string()) } else { None }
 }
 
 fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
@@ -244,10 +248,9 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
 
 fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionRequest {
     let by_topic_id = cx.version() >= TOPIC_IDS;
-    let key = |name: &str, id| if by_topic_id { TopicKey::Id(topic_id(id)) } else { TopicKey::Name(name.into()) };
     let mut wanted = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
     for topic in &request.topics {
-        let key = key(&topic.topic, topic.topic_id);
+        let key = topic_key(&topic.topic, topic.topic_id, by_topic_id);
         for partition in &topic.partitions {
             let position = PartitionRequest {
                 offset: partition.fetch_offset,
@@ -262,13 +265,16 @@ fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionR
 
     let mut forgotten = Vec::new();
     for topic in &request.forgotten_topics_data {
-        let key = key(&topic.topic, topic.topic_id);
+        let key = topic_key(&topic.topic, topic.topic_id, by_topic_id);
         forgotten.extend(topic.partitions.iter().map(|partition| (key.clone(), *partition)));
     }
 
     let eager = cx.broker.config.current().replication.rack_aware;
-    let fetcher = || cx.header.client_id.clone().unwrap_or_default();
-    let follower = is_broker.then(|| Follower { fetcher: fetcher(), eager, connection: cx.conn.id });
+    let follower = if is_broker {
+        Some(Follower { fetcher: cx.header.client_id.clone().unwrap_or_default(), eager, connection: cx.conn.id })
+    } else {
+        None
+    };
     SessionRequest {
         id: request.session_id,
         epoch: request.session_epoch,
@@ -277,6 +283,10 @@ fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionR
         partitions: wanted,
         forgotten,
     }
+}
+
+fn topic_key(name: &str, id: Uuid, by_topic_id: bool) -> TopicKey {
+    if by_topic_id { TopicKey::Id(topic_id(id)) } else { TopicKey::Name(name.into()) }
 }
 
 async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> FetchResponse {
@@ -337,7 +347,10 @@ async fn fetch_for_follower(
 
     let mut read = read_slots(cx, &mut context, &slots, &params).await;
     if !params.limits.max_wait.is_zero() && !delayed_fetch::is_enough(&read.1, params.limits) {
-        let until = params.throttle.shortest().map_or(deadline, |delay| deadline.min(Instant::now() + delay));
+        let until = match params.throttle.shortest() {
+            Some(delay) => deadline.min(Instant::now() + delay),
+            None => deadline,
+        };
         // After a wake-up or a timeout alike, respond with whatever is available.
         let _ = tokio::time::timeout_at(until, feed.woken()).await;
         params.throttle = ReplicationThrottle::now(cx);
@@ -431,10 +444,7 @@ fn items(cx: &Cx, context: &mut FetchContext, targets: &Targets, params: &FetchP
     let topics: Vec<_> = targets.topics.iter().map(|topic| resolve(cx, &image, context, topic, params)).collect();
     let feed = context.feed();
     // Without a configured rate, no partition is throttled.
-    let throttled = |target: &Target| {
-        let topic = topics[target.topic as usize].as_ref();
-        params.throttle.slice.is_some() && topic.is_ok_and(|topic| params.is_throttled(&image, topic, target))
-    };
+    let has_rate = params.throttle.slice.is_some();
 
     targets
         .partitions
@@ -443,7 +453,7 @@ fn items(cx: &Cx, context: &mut FetchContext, targets: &Targets, params: &FetchP
             Err(error) => PartitionRead::unreadable(*error, target.request),
             Ok(topic) => item(cx, topic, target, params)
                 .paused(params.is_paused(&image, topic, target))
-                .throttled(throttled(target))
+                .throttled(has_rate && params.is_throttled(&image, topic, target))
                 .with_feed(feed.clone().map(|feed| (feed, target.slot))),
         })
         .collect()
@@ -511,9 +521,9 @@ fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, params: &FetchPa
 /// The most advanced in-sync replica in the consumer's rack that has the offset (`RackAwareReplicaSelector`).
 fn preferred_read_replica(cx: &Cx, partition: &Partition, offset: i64, rack: &str) -> Option<i32> {
     let image = cx.broker.image();
-    let in_rack =
-        |id| broker_endpoints::live_one(cx, &image, id).is_some_and(|node| node.rack.as_deref() == Some(rack));
-    let candidates = partition.read_replicas(offset).into_iter().filter(|replica| in_rack(replica.id));
+    let candidates = partition.read_replicas(offset).into_iter().filter(|replica| {
+        broker_endpoints::live_one(cx, &image, replica.id).is_some_and(|node| node.rack.as_deref() == Some(rack))
+    });
     candidates.max_by_key(|replica| (replica.end, replica.caught_up_ms, replica.id)).map(|replica| replica.id)
 }
 
@@ -562,8 +572,7 @@ fn partition(version: i16, index: i32, found: ReadResult, current_leader: Option
         ErrorCode::KafkaStorageError if version <= NO_STORAGE_ERROR => ErrorCode::NotLeaderOrFollower,
         error => error,
     };
-    let aborted =
-        |txn: &CompletedTxn| AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
+    let aborted = if found.has_aborted_list { Some(found.aborted.iter().map(aborted_txn).collect()) } else { None };
 
     FetchPartition {
         index,
@@ -573,10 +582,14 @@ fn partition(version: i16, index: i32, found: ReadResult, current_leader: Option
         log_start_offset: found.log_start_offset,
         diverging: found.diverging.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset }),
         current_leader,
-        aborted: found.has_aborted_list.then(|| found.aborted.iter().map(aborted).collect()),
+        aborted,
         preferred_read_replica: found.preferred_replica.unwrap_or(-1),
         records: found.batches,
     }
+}
+
+fn aborted_txn(txn: &CompletedTxn) -> AbortedTransaction {
+    AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset }
 }
 
 /// Collects the current leaders for clients that fetched from the wrong broker (KIP-951).

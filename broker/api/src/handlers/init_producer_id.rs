@@ -30,8 +30,9 @@ async fn init(cx: &Cx, request: &InitProducerIdRequest) -> Result<ProducerEpoch,
         return Err(ErrorCode::InvalidRequest);
     }
 
-    let new_id = || cx.broker.next_producer_id();
-    let Some((id, coordinator)) = transactional else { return Ok(ProducerEpoch { id: new_id().await?, epoch: 0 }) };
+    let Some((id, coordinator)) = transactional else {
+        return Ok(ProducerEpoch { id: cx.broker.next_producer_id().await?, epoch: 0 });
+    };
     // Two-phase commit (KIP-939) is not implemented. These are Kafka's responses while it is disabled.
     if request.enable2_pc {
         return Err(ErrorCode::TransactionalIdAuthorizationFailed);
@@ -40,7 +41,7 @@ async fn init(cx: &Cx, request: &InitProducerIdRequest) -> Result<ProducerEpoch,
     }
 
     let expected = has_id.then_some(ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch });
-    coordinator.init(id, expected, request.transaction_timeout_ms, new_id).await
+    coordinator.init(id, expected, request.transaction_timeout_ms, || cx.broker.next_producer_id()).await
 }
 
 pub fn refuse(_request: &InitProducerIdRequest, version: i16, error: ErrorCode) -> InitProducerIdResponse {

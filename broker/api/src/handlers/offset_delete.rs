@@ -53,10 +53,12 @@ fn split(cx: &Cx, image: &Image, request: &OffsetDeleteRequest) -> (Vec<OffsetDe
         let known = image.topic(&topic.name);
         let mut indexes = Vec::new();
         for index in topic.partitions.iter().map(|partition| partition.partition_index) {
-            match known {
-                _ if !allowed => add(&mut rejected, &topic.name, index, ErrorCode::TopicAuthorizationFailed),
-                Some(known) if known.partition(index).is_some() => indexes.push(index),
-                Some(_) | None => add(&mut rejected, &topic.name, index, ErrorCode::UnknownTopicOrPartition),
+            if !allowed {
+                add(&mut rejected, &topic.name, index, ErrorCode::TopicAuthorizationFailed);
+            } else if known.and_then(|known| known.partition(index)).is_none() {
+                add(&mut rejected, &topic.name, index, ErrorCode::UnknownTopicOrPartition);
+            } else {
+                indexes.push(index);
             }
         }
 

@@ -103,7 +103,7 @@ fn topic_error(cx: &Cx, name: &str) -> Option<ErrorCode> {
     if name.is_empty() && cx.version() >= TOPIC_IDS {
         return Some(ErrorCode::UnknownTopicId);
     }
-    (!cx.allows_topic(Operation::Describe, name)).then_some(ErrorCode::TopicAuthorizationFailed)
+    if cx.allows_topic(Operation::Describe, name) { None } else { Some(ErrorCode::TopicAuthorizationFailed) }
 }
 
 impl RequestedGroup {
@@ -121,12 +121,12 @@ impl RequestedGroup {
     /// The coordinator query, restricted to topics that the client may describe.
     fn fetch(&self, cx: &Cx) -> OffsetFetch {
         let topics = self.topics.as_ref().map(|topics| {
-            let fetch = |topic: &OffsetFetchRequestTopics| FetchTopic {
+            let visible = topics.iter().filter(|topic| cx.is_topic_visible(&topic.name)).map(|topic| FetchTopic {
                 name: topic.name.clone(),
                 id: TopicId(topic.topic_id),
                 partitions: topic.partition_indexes.clone(),
-            };
-            topics.iter().filter(|topic| cx.is_topic_visible(&topic.name)).map(fetch).collect()
+            });
+            visible.collect()
         });
         OffsetFetch { group_id: self.group_id.clone(), member: self.member.clone(), topics }
     }
@@ -160,21 +160,23 @@ impl RequestedGroup {
 
 /// A partition in `unstable` has an offset in an open transaction, so the client must retry (KIP-447).
 fn fetched_topic(topic: FetchedTopic, id: TopicId, unstable: &[(String, i32)]) -> OffsetFetchResponseTopics {
-    let partition = |offset: FetchedOffset| {
-        if unstable.binary_search_by(|(name, index)| (name, *index).cmp(&(&topic.name, offset.index))).is_ok() {
-            return failed_partition(offset.index, ErrorCode::UnstableOffsetCommit);
-        }
-        OffsetFetchResponsePartitions {
-            partition_index: offset.index,
-            committed_offset: offset.offset,
-            committed_leader_epoch: offset.leader_epoch,
-            metadata: Some(offset.metadata),
-            error_code: 0,
-        }
-    };
-
-    let partitions = topic.partitions.into_iter().map(partition).collect();
+    let partitions =
+        topic.partitions.into_iter().map(|offset| fetched_partition(&topic.name, offset, unstable)).collect();
     OffsetFetchResponseTopics { name: topic.name, topic_id: id.0, partitions }
+}
+
+fn fetched_partition(topic: &str, offset: FetchedOffset, unstable: &[(String, i32)]) -> OffsetFetchResponsePartitions {
+    if unstable.binary_search_by(|(name, index)| (name.as_str(), *index).cmp(&(topic, offset.index))).is_ok() {
+        return failed_partition(offset.index, ErrorCode::UnstableOffsetCommit);
+    }
+
+    OffsetFetchResponsePartitions {
+        partition_index: offset.index,
+        committed_offset: offset.offset,
+        committed_leader_epoch: offset.leader_epoch,
+        metadata: Some(offset.metadata),
+        error_code: 0,
+    }
 }
 
 fn failed_partition(partition_index: i32, error: ErrorCode) -> OffsetFetchResponsePartitions {

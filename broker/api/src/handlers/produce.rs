@@ -61,8 +61,9 @@ const RETRIABLE: [ErrorCode; 5] = [
 
 pub fn handle(cx: Cx, request: ProduceRequest) -> impl Future<Output = Response<ProduceResponse>> + Send + 'static {
     let pending = append_all(&cx, request);
+    let has_deferred = pending.slots().any(|slot| matches!(slot.state, State::Deferred { .. }));
     // Later requests must not overtake a deferred batch.
-    let hold = pending.slots().any(|slot| matches!(slot.state, State::Deferred { .. })).then(|| cx.conn.hold());
+    let hold = if has_deferred { Some(cx.conn.hold()) } else { None };
     async move { pending.finish(&cx, hold).await }
 }
 
@@ -146,8 +147,11 @@ fn request_error(cx: &Cx, request: &ProduceRequest) -> Option<ErrorCode> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let batches = partitions.filter_map(|partition| BatchView::new(partition.records.as_ref()?));
     let transactional = batches.into_iter().any(|batch| batch.is_transactional());
+    if !transactional {
+        return None;
+    }
+
     match &request.transactional_id {
-        _ if !transactional => None,
         None => Some(ErrorCode::TransactionalIdAuthorizationFailed),
         Some(id) => cx.authorize_transactional_id(Operation::Write, id).err().map(|error| error.code),
     }
@@ -368,10 +372,13 @@ impl PendingProduce {
         let asked = ask(&cx.broker, id, producer, &partitions, mode).await;
         for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             let Some((partition, writer)) = slot.unverified() else { continue };
-            let error = match &asked {
-                _ if writer != producer => Some(ErrorCode::InvalidProducerIdMapping),
-                Ok(refused) => refused.get(&partition).copied(),
-                Err(error) => Some(*error),
+            let error = if writer == producer {
+                match &asked {
+                    Ok(refused) => refused.get(&partition).copied(),
+                    Err(error) => Some(*error),
+                }
+            } else {
+                Some(ErrorCode::InvalidProducerIdMapping)
             };
 
             if let Some(cause) = error {

@@ -53,10 +53,9 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let [before, session] = sender.advance(epoch, &named.keys().copied().collect::<Vec<_>>(), &forgotten)?;
 
     // The response has the partitions that are new to the session, and those with something to report.
-    let is_reported =
-        |partition: &&TopicPartition| has_acknowledgements || before.partitions.binary_search(partition).is_err();
-    let mut entries: BTreeMap<_, _> =
-        named.keys().filter(is_reported).map(|p| (*p, PartitionData::default())).collect();
+    let reported =
+        named.keys().filter(|partition| has_acknowledgements || before.partitions.binary_search(partition).is_err());
+    let mut entries: BTreeMap<_, _> = reported.map(|p| (*p, PartitionData::default())).collect();
     let (acknowledged, is_contended) = sender.acknowledge(&session, &named, request.is_renew_ack);
     let fetched = async {
         let may_fetch = epoch != FINAL_EPOCH && !request.is_renew_ack && !cx.is_fetch_throttled();
@@ -150,15 +149,20 @@ async fn acquire(
     };
 
     let limits = Limits { demand, min_bytes: max_bytes.min(request.min_bytes.max(0) as usize), max_bytes, deadline };
-    let has_left =
-        || cx.conn.is_closed_by_peer() || !cx.broker.fetch.share_partitions.is_open(sender.key, session.owner);
-    let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits, has_left).await;
+    let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits, || has_left(cx, sender, session)).await;
     cx.record_fetch_bytes(fetched.iter().flatten().map(|found| found.bytes).sum());
 
-    let has_news =
-        |(_, result): &(_, Result<Delivered, _>)| !result.as_ref().is_ok_and(|found| found.acquired.is_empty());
-    results.extend(readable.into_iter().zip(fetched).filter(has_news));
+    for (partition, result) in readable.into_iter().zip(fetched) {
+        let is_empty = result.as_ref().is_ok_and(|found| found.acquired.is_empty());
+        if !is_empty {
+            results.push((partition, result));
+        }
+    }
     results
+}
+
+fn has_left(cx: &Cx, sender: &Sender<'_>, session: &SessionView) -> bool {
+    cx.conn.is_closed_by_peer() || !cx.broker.fetch.share_partitions.is_open(sender.key, session.owner)
 }
 
 fn fill(entry: &mut PartitionData, result: Result<Delivered, ErrorCode>, leader: Option<(i32, i32)>) {

@@ -64,8 +64,11 @@ async fn commit(
     let mode = if cx.version() >= EPOCH_PER_TXN { Mode::Add } else { Mode::Verify };
     let verified_at = Some(groups.begin_verification(group)?).filter(|_| mode == Mode::Verify);
     let partition = one_partition(CONSUMER_OFFSETS, groups.partition_for(group));
-    let asked = ask(&cx.broker, &request.transactional_id, writer, &partition, mode).await;
-    if let Some(error) = asked.map_or_else(Some, |refused| refused.into_values().next()) {
+    let error = match ask(&cx.broker, &request.transactional_id, writer, &partition, mode).await {
+        Ok(refused) => refused.into_values().next(),
+        Err(error) => Some(error),
+    };
+    if let Some(error) = error {
         return Err(verification_error(
             error,
             cx.version() >= TRANSACTION_ABORTABLE,
