@@ -53,7 +53,10 @@ impl Rights {
     /// For the subject, and for its topic if it has one.
     fn verdicts(&self, operation: Operation, subject: &str) -> [Verdict; 2] {
         let own = self.verdict(operation, &format!("{SUBJECT_PREFIX}{subject}"));
-        [own, topic_of(subject).map_or(own, |topic| self.verdict(operation, topic))]
+        match topic_of(subject) {
+            Some(topic) => [own, self.verdict(operation, topic)],
+            None => [own, own],
+        }
     }
 
     /// The ACLs of the subject and of its topic both count, and a denial by either takes precedence. Only a subject that

@@ -20,32 +20,43 @@ impl Registry {
     pub fn is_registered(&self, topic: &str, part: Part, strategy: SubjectStrategy, id: SchemaId) -> bool {
         let Some(snapshot) = self.follower.latest() else { return false };
         let state = &snapshot.state;
-        let has_id = |subject: String| {
-            state.live_versions(&state.resolve_alias(subject)).rev().any(|version| match id {
-                SchemaId::Number(id) => version.id == id,
-                SchemaId::Guid(guid) => version.guid == guid,
-            })
-        };
 
-        let names =
-            || first_holder(state, id).and_then(|it| it.derived.get()).into_iter().flat_map(|it| &it.record_names);
         match strategy {
-            SubjectStrategy::Topic => has_id([topic, "-", part.name()].concat()),
-            SubjectStrategy::Record => names().cloned().any(has_id),
-            SubjectStrategy::TopicRecord => names().map(|name| format!("{topic}-{name}")).any(has_id),
+            SubjectStrategy::Topic => has_id(state, [topic, "-", part.name()].concat(), id),
+            SubjectStrategy::Record => record_names(state, id).any(|name| has_id(state, name.clone(), id)),
+            SubjectStrategy::TopicRecord => {
+                record_names(state, id).any(|name| has_id(state, format!("{topic}-{name}"), id))
+            }
         }
     }
 
     /// Reads the topic to its end, and parses these schemas for their names. Returns false if that fails.
     pub async fn load(&self, ids: Vec<SchemaId>) -> bool {
         let Ok(Ok(snapshot)) = timeout(LOAD_TIMEOUT, self.follower.current()).await else { return false };
-        let parse = move || {
-            let mut effort = Effort::default();
-            let mut versions = ids.iter().filter_map(|id| first_holder(&snapshot.state, *id));
-            versions.all(|version| derive(&snapshot.state, version, &mut effort).is_ok())
-        };
-        tokio::task::spawn_blocking(parse).await.unwrap_or(false)
+        tokio::task::spawn_blocking(move || derive_all(&snapshot.state, &ids)).await.unwrap_or(false)
     }
+}
+
+fn has_id(state: &State, subject: String, id: SchemaId) -> bool {
+    state.live_versions(&state.resolve_alias(subject)).rev().any(|version| match id {
+        SchemaId::Number(id) => version.id == id,
+        SchemaId::Guid(guid) => version.guid == guid,
+    })
+}
+
+fn record_names(state: &State, id: SchemaId) -> impl Iterator<Item = &String> {
+    first_holder(state, id).and_then(|it| it.derived.get()).into_iter().flat_map(|it| &it.record_names)
+}
+
+/// Returns false at the first schema that fails.
+fn derive_all(state: &State, ids: &[SchemaId]) -> bool {
+    let mut effort = Effort::default();
+    for version in ids.iter().filter_map(|id| first_holder(state, *id)) {
+        if derive(state, version, &mut effort).is_err() {
+            return false;
+        }
+    }
+    true
 }
 
 fn first_holder(state: &State, id: SchemaId) -> Option<&Arc<Version>> {

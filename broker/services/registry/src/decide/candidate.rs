@@ -50,10 +50,10 @@ impl<'a> Candidate<'a> {
 
     /// The checks for a new version.
     pub fn validate(&mut self) -> Result<()> {
-        let is_deleted =
-            |reference: &&_| referenced(self.state, self.subject, reference).is_some_and(|it| it.is_deleted);
-        if let Some(reference) = self.definition.references.iter().find(is_deleted) {
-            return Err(missing(reference).into());
+        for reference in &self.definition.references {
+            if referenced(self.state, self.subject, reference).is_some_and(|it| it.is_deleted) {
+                return Err(missing(reference).into());
+            }
         }
 
         if self.definition.kind == SchemaKind::Avro && self.config.validate_new_schemas != Some(false) {
@@ -75,17 +75,18 @@ impl<'a> Candidate<'a> {
             || default_rule_set.is_some()
             || override_rule_set.is_some();
 
-        let has_contract = |version: &&&Arc<Version>| {
+        let eligible = versions.iter().rev().filter(|version| {
             has_contract_of(&version.definition, &self.definition)
                 || (!is_amended && has_contract_of(&version.definition, &self.requested))
-        };
-        let eligible: Vec<&Arc<Version>> = versions.iter().rev().filter(has_contract).copied().collect();
+        });
+        let eligible: Vec<&Arc<Version>> = eligible.copied().collect();
 
         // Most lookups end here, and parse no stored version.
         let wanted = &self.definition;
-        let is_same = |stored: &Definition| stored.text == wanted.text && stored.references == wanted.references;
-        if let Some(version) = eligible.iter().find(|version| is_same(&version.definition)) {
-            return Ok(Some(version));
+        for &version in &eligible {
+            if version.definition.text == wanted.text && version.definition.references == wanted.references {
+                return Ok(Some(version));
+            }
         }
 
         let digest = fingerprint(&wanted.text);
@@ -114,11 +115,10 @@ fn definition_of(state: &State, subject: &str, request: &SchemaRequest) -> Resul
         return Err(RegistryError::invalid_schema(format_args!("it has more than {MAX_REFERENCES} references")));
     }
 
-    let kind = request
-        .schema_type
-        .as_deref()
-        .filter(|name| !name.is_empty())
-        .map_or(Some(SchemaKind::Avro), SchemaKind::named);
+    let kind = match request.schema_type.as_deref() {
+        None | Some("") => Some(SchemaKind::Avro),
+        Some(name) => SchemaKind::named(name),
+    };
     let kind = kind.ok_or_else(|| RegistryError::invalid_schema("schemaType must be AVRO, JSON or PROTOBUF"))?;
     let mut definition = Definition {
         kind,
@@ -162,12 +162,13 @@ fn inherited_rules(config: &Config, request: &SchemaRequest, latest: Option<&Def
 
 /// The version that the registry writes into the metadata does not count.
 fn has_contract_of(stored: &Definition, wanted: &Definition) -> bool {
-    let without_version = |definition: &Definition| {
-        let mut metadata = definition.metadata.as_deref().cloned().unwrap_or_default();
-        metadata.set_version(None);
-        metadata
-    };
     stored.kind == wanted.kind
         && stored.rule_set == wanted.rule_set
-        && without_version(stored) == without_version(wanted)
+        && metadata_without_version(stored) == metadata_without_version(wanted)
+}
+
+fn metadata_without_version(definition: &Definition) -> Metadata {
+    let mut metadata = definition.metadata.as_deref().cloned().unwrap_or_default();
+    metadata.set_version(None);
+    metadata
 }

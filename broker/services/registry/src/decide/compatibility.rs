@@ -16,15 +16,17 @@ const NEW: &str = "the new schema";
 pub fn reasons(candidate: &mut Candidate<'_>, versions: &[&Arc<Version>]) -> Result<Vec<String>> {
     let level = candidate.config.compatibility_level.unwrap_or_default();
     let property = candidate.config.compatibility_group.clone();
-    let group_of = |definition: &Definition| definition.metadata.as_ref()?.properties.get(property.as_ref()?).cloned();
-    let group = group_of(&candidate.definition);
+    let group = group_of(&candidate.definition, property.as_deref());
 
-    let count = match level {
-        Level::None => 0,
-        _ if level.is_transitive() => usize::MAX,
-        _ => 1,
+    let count = if level == Level::None {
+        0
+    } else if level.is_transitive() {
+        usize::MAX
+    } else {
+        1
     };
-    for version in versions.iter().rev().filter(|version| group_of(&version.definition) == group).take(count) {
+    let in_group = versions.iter().rev().filter(|version| group_of(&version.definition, property.as_deref()) == group);
+    for version in in_group.take(count) {
         let mut reasons = compare(candidate, version, level)?;
         if !reasons.is_empty() {
             reasons.push(format!("The compatibility level is {}.", level.name()));
@@ -32,6 +34,10 @@ pub fn reasons(candidate: &mut Candidate<'_>, versions: &[&Arc<Version>]) -> Res
         }
     }
     Ok(Vec::new())
+}
+
+fn group_of(definition: &Definition, property: Option<&str>) -> Option<String> {
+    definition.metadata.as_ref()?.properties.get(property?).cloned()
 }
 
 fn compare(candidate: &mut Candidate<'_>, version: &Version, level: Level) -> Result<Vec<String>> {

@@ -65,8 +65,9 @@ pub fn delete_subject(state: &State, subject: &str, deletion: Deletion) -> Resul
     };
 
     require_writable(state, subject)?;
-    let counts = |it: &Version| *it.subject != *subject && (it.is_live() || deletion == Deletion::Permanent);
-    require_unreferenced(state, &versions, counts)?;
+    require_unreferenced(state, &versions, |referrer| {
+        *referrer.subject != *subject && (referrer.is_live() || deletion == Deletion::Permanent)
+    })?;
 
     let entries = match deletion {
         // It covers the versions that are deleted already, because compaction drops the subject's earlier such record.
@@ -92,5 +93,8 @@ pub fn delete_context(state: &State, scope: &str) -> Result<Vec<Entry>> {
     }
 
     let is_listed = !scope.is_empty() && state.has_context(context);
-    Ok(is_listed.then(|| Entry::Tombstone(Key::Context { context: context.to_owned() })).into_iter().collect())
+    if !is_listed {
+        return Ok(Vec::new());
+    }
+    Ok(vec![Entry::Tombstone(Key::Context { context: context.to_owned() })])
 }

@@ -38,14 +38,17 @@ pub fn register(
     let live: Vec<&Arc<Version>> = state.live_versions(subject).collect();
     let latest = live.last().map(|latest| latest.number);
     let wanted = if number == Some(ONLY_LATEST) { latest } else { number };
-    let is_meant =
-        |it: &&Arc<Version>| id.is_none_or(|id| id == it.id) && wanted.is_none_or(|number| number == it.number);
-    if let Some(existing) = candidate.find(&live.iter().copied().filter(is_meant).collect::<Vec<_>>())? {
+    let matching =
+        live.iter().filter(|it| id.is_none_or(|id| id == it.id) && wanted.is_none_or(|number| number == it.number));
+    if let Some(existing) = candidate.find(&matching.copied().collect::<Vec<_>>())? {
         return Ok((Version::clone(existing), Vec::new()));
     }
 
     require_writable(state, subject)?;
-    let next = state.versions(subject).next_back().map_or(Some(1), |last| last.number.checked_add(1));
+    let next = match state.versions(subject).next_back() {
+        Some(last) => last.number.checked_add(1),
+        None => Some(1),
+    };
     let next = next.ok_or_else(|| RegistryError::not_permitted("The subject has no version number left."))?;
 
     let version = match (mode, id) {
@@ -117,10 +120,10 @@ fn import(
     }
 
     if let Some(holder) = state.holders(context_of(subject), id).next() {
-        let overwrite = || {
-            RegistryError::not_permitted(format!("The id {id} belongs to another schema, and is never overwritten."))
+        let Some(same) = candidate.find(&[holder])? else {
+            let why = format!("The id {id} belongs to another schema, and is never overwritten.");
+            return Err(RegistryError::not_permitted(why));
         };
-        let same = candidate.find(&[holder])?.ok_or_else(overwrite)?;
         return Ok(Version::new(subject, number, id, same.definition.clone()));
     }
 

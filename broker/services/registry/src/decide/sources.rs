@@ -85,7 +85,7 @@ pub fn derive<'a>(
     };
 
     let can_inline = schema.kind() == SchemaKind::Avro && !version.definition.references.is_empty();
-    let resolved = can_inline.then(|| schema.print(Style::Resolved).ok()).flatten();
+    let resolved = if can_inline { schema.print(Style::Resolved).ok() } else { None };
     let derived = Derived {
         canonical: fingerprint(&schema.print(Style::Canonical)?),
         resolved: resolved.as_deref().map(fingerprint),
