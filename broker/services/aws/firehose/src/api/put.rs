@@ -7,7 +7,7 @@ use millrace_aws_model::firehose::{
     PutRecordBatchInput, PutRecordBatchOutput, PutRecordBatchResponseEntry, PutRecordInput, PutRecordOutput, Record,
 };
 use millrace_delivery::topic::Topic;
-use millrace_frontend::cluster::Route;
+use millrace_frontend::cluster::{ClusterError, Route};
 use millrace_records::BatchBuilder;
 use millrace_security::Operation;
 
@@ -53,24 +53,26 @@ async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Recor
     }
 
     let topic = direct_put_topic(firehose, call, name).await?;
-    let append = |route: Route| {
-        let capacity = millrace_records::HEADER_LEN + bytes + count * RECORD_FRAME_BYTES;
-        let mut batch = BatchBuilder::with_capacity(capacity);
-        let now = now_ms();
-        for entry in entries.iter() {
-            batch.append(now, None, Some(&entry.data.0));
-        }
-        async move { route.append(batch.finish()).await }
-    };
+    let appended = topic.request(0, |route| append_batch(route, &entries, bytes)).await;
+    let first =
+        appended.map_err(|error| Error::new("ServiceUnavailableException", format!("{error}")).with_status(503))?;
 
-    let unavailable = |error| Error::new("ServiceUnavailableException", format!("{error}")).with_status(503);
-    let first = topic.request(0, append).await.map_err(unavailable)?;
     let stats = firehose.stats_of(name);
     add(&stats.incoming_records, count);
     add(&stats.incoming_bytes, bytes);
 
     let id = topic.id.to_string();
     Ok((first..).take(count).map(|offset| format!("{id}.{offset}")).collect())
+}
+
+async fn append_batch(route: Route, entries: &[Record], data_bytes: usize) -> Result<i64, ClusterError> {
+    let capacity = millrace_records::HEADER_LEN + data_bytes + entries.len() * RECORD_FRAME_BYTES;
+    let mut batch = BatchBuilder::with_capacity(capacity);
+    let now = now_ms();
+    for entry in entries {
+        batch.append(now, None, Some(&entry.data.0));
+    }
+    route.append(batch.finish()).await
 }
 
 async fn direct_put_topic(firehose: &Firehose, call: &Call, name: &str) -> Result<Topic, Error> {
@@ -80,7 +82,11 @@ async fn direct_put_topic(firehose: &Firehose, call: &Call, name: &str) -> Resul
         // Another broker may have just created it.
         find(firehose, call, name).await?;
     }
-    let wrong_type =
-        || Error::invalid_argument(format!("{name} is not of the type DirectPut; write to its source instead."));
-    Ok(Topic { cluster: cluster.clone(), id: owned_topic(&cluster.image(), &key).ok_or_else(wrong_type)?.id })
+
+    match owned_topic(&cluster.image(), &key) {
+        Some(topic) => Ok(Topic { cluster: cluster.clone(), id: topic.id }),
+        None => {
+            Err(Error::invalid_argument(format!("{name} is not of the type DirectPut; write to its source instead.")))
+        }
+    }
 }

@@ -163,9 +163,10 @@ impl Attempt<'_> {
 
     async fn load(&self, buffer: &Buffer) -> Result<Vec<Processed>, Failure> {
         let Some(staged) = &self.plan.staged else {
-            let finish =
-                |record| self.planned.processors.finish(record, &Keys::new(), Ok(Keys::new()), &self.planned.s3.prefix);
-            return Ok(self.load_source(buffer).await?.into_iter().map(finish).collect());
+            let records = self.load_source(buffer).await?.into_iter().map(|record| {
+                self.planned.processors.finish(record, &Keys::new(), Ok(Keys::new()), &self.planned.s3.prefix)
+            });
+            return Ok(records.collect());
         };
 
         let topic =
@@ -182,11 +183,10 @@ impl Attempt<'_> {
 
     /// Stores an object in the current bucket, unless an earlier attempt stored it in the planned one. Returns its URL.
     async fn store(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
-        let url = |layout: &Layout| format!("s3://{}/{}", layout.bucket.name, object.key);
         if self.is_retry && self.firehose.buckets.contains(&planned.bucket, &object.key).await? {
-            return Ok(url(planned));
+            return Ok(object_url(planned, &object));
         }
-        let url = url(current);
+        let url = object_url(current, &object);
         self.firehose.buckets.put(&current.bucket, object).await.map(|()| url)
     }
 
@@ -195,9 +195,8 @@ impl Attempt<'_> {
         add(&self.stats.delivered_bytes, volume.bytes);
     }
 
-    /// Call it after a failure.
-    fn is_out_of_time(&self, task: &mut Task) -> bool {
-        task.first_failure.get_or_insert_with(Instant::now).elapsed() >= self.current.retry_duration
+    fn is_out_of_time(&self, task: &Task) -> bool {
+        task.first_failure.is_some_and(|first| first.elapsed() >= self.current.retry_duration)
     }
 
     async fn send(
@@ -208,23 +207,30 @@ impl Attempt<'_> {
         task: &mut Task,
         memory: &mut Reservation<'_>,
     ) -> Result<(), Failure> {
-        let is_unsent =
-            |(index, _): &(usize, Record)| task.unsent.as_ref().is_none_or(|it| it.binary_search(index).is_ok());
-        let (indexes, records): (Vec<_>, Vec<_>) = records.into_iter().enumerate().filter(is_unsent).unzip();
+        let (indexes, records): (Vec<_>, Vec<_>) = records
+            .into_iter()
+            .enumerate()
+            .filter(|(index, _)| task.unsent.as_ref().is_none_or(|it| it.binary_search(index).is_ok()))
+            .unzip();
         let failures = self.send_runs(endpoint, &records, memory).await;
         task.unsent = Some(failures.keys().map(|position| indexes[*position]).collect());
 
         let was_evicted = failures.values().any(|failure| failure.code == Code::Evicted);
         task.attempts += u32::from(!was_evicted);
-        let is_final = !failures.is_empty() && !was_evicted && self.is_out_of_time(task);
+        let has_failed = !failures.is_empty() && !was_evicted;
+        if has_failed {
+            task.first_failure.get_or_insert_with(Instant::now);
+        }
+
+        let is_final = has_failed && self.is_out_of_time(task);
         let (retried, rejected): (Vec<_>, Vec<_>) = failures.into_iter().partition(|(_, it)| it.retriable && !is_final);
 
         if let Some((_, last)) = rejected.last() {
-            let error = |(position, failure): &(usize, Arc<Failure>)| {
+            let errors = rejected.iter().map(|(position, failure)| {
                 let record = &records[*position];
                 record.clone().into_error(failure, task.attempts, Some(endpoint.error_details(&self.stream.id, record)))
-            };
-            let errors = rejected.iter().map(error).collect();
+            });
+            let errors = errors.collect();
             let layout = self.current.s3.clone();
             let error_type = endpoint.error_type();
 
@@ -237,7 +243,10 @@ impl Attempt<'_> {
             task.unsent = Some(retried.iter().map(|(position, _)| indexes[*position]).collect());
         }
 
-        retried.first().map_or(Ok(()), |(_, failure)| Err(Failure::clone(failure)))
+        match retried.first() {
+            Some((_, failure)) => Err(Failure::clone(failure)),
+            None => Ok(()),
+        }
     }
 
     /// Returns the failures by position. If the last record of a request is to be retried, no further one is sent.
@@ -279,7 +288,12 @@ impl Attempt<'_> {
         naming: &Naming,
         task: &mut Task,
     ) -> Result<(), Failure> {
-        match redshift.copy(&self.firehose.outbound, url).await {
+        let copied = redshift.copy(&self.firehose.outbound, url).await;
+        if copied.is_err() {
+            task.first_failure.get_or_insert_with(Instant::now);
+        }
+
+        match copied {
             Ok(()) => self.count(volume),
             Err(failure) if self.is_out_of_time(task) => {
                 let body = manifest(url).into();
@@ -293,4 +307,8 @@ impl Attempt<'_> {
 
         Ok(())
     }
+}
+
+fn object_url(layout: &Layout, object: &Object) -> String {
+    format!("s3://{}/{}", layout.bucket.name, object.key)
 }

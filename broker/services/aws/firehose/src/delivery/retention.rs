@@ -26,7 +26,8 @@ impl Retention {
     pub async fn release(&mut self, topic: &Topic, delivered: i64) {
         self.next_check = Some(Instant::now() + INTERVAL);
         match first_kept(topic).await {
-            Ok(kept) => delete_before(topic, kept.map_or(delivered, |kept| kept.min(delivered))).await,
+            Ok(Some(kept)) => delete_before(topic, kept.min(delivered)).await,
+            Ok(None) => delete_before(topic, delivered).await,
             Err(error) => tracing::debug!(%error, "failed to find the records to keep"),
         }
     }

@@ -90,10 +90,9 @@ impl Scanner {
         partition: i32,
         limits: Limits,
     ) -> Result<(), ClusterError> {
-        let scanned = |partition| self.positions.get(&partition).copied().unwrap_or_default();
-        let from = scanned(partition);
+        let from = self.scanned_to(partition);
         let Some(Ordered { fetched, shard, shard_end }) =
-            self.order.read(topic, partition, read_from(from), scanned).await?
+            self.order.read(topic, partition, read_from(from), |partition| self.scanned_to(partition)).await?
         else {
             self.waiting.insert(partition);
             return Ok(());
@@ -131,6 +130,10 @@ impl Scanner {
         Ok(())
     }
 
+    fn scanned_to(&self, partition: i32) -> i64 {
+        self.positions.get(&partition).copied().unwrap_or_default()
+    }
+
     /// Continues at the nearest offset that exists, after retention or an unclean election removed the position.
     async fn reset(&mut self, topic: &Topic, partition: i32) -> Result<(), Failure> {
         let position = self.positions.entry(partition).or_default();
@@ -141,11 +144,15 @@ impl Scanner {
     /// How many of the full buffers fit in a plan.
     fn plan_length(&self) -> usize {
         let mut weight = 0;
-        let fits = |buffer: &&Buffer| {
+        let mut length = 0;
+        for buffer in self.cutter.full.iter().take(MAX_PLAN_BUFFERS) {
+            if weight >= MAX_PLAN_WEIGHT {
+                break;
+            }
             weight += buffer.weight;
-            weight - buffer.weight < MAX_PLAN_WEIGHT
-        };
-        self.cutter.full.iter().take(MAX_PLAN_BUFFERS).take_while(fits).count()
+            length += 1;
+        }
+        length
     }
 
     /// The buffers that are due, or else how long to wait before the next scan.

@@ -15,8 +15,10 @@ use crate::record::{Origin, Record};
 const READ_BYTES: usize = 2 * 1024 * 1024;
 
 pub fn source_of(cluster: &Cluster, stream: &DeliveryStream) -> Result<Topic, Failure> {
-    let deleted = || Failure::new("Source.NotFound", "the source was deleted; create a new delivery stream");
-    Ok(Topic { cluster: cluster.clone(), id: stream.source_topic(&cluster.image()).ok_or_else(deleted)?.id })
+    match stream.source_topic(&cluster.image()) {
+        Some(topic) => Ok(Topic { cluster: cluster.clone(), id: topic.id }),
+        None => Err(Failure::new("Source.NotFound", "the source was deleted; create a new delivery stream")),
+    }
 }
 
 /// A read that does not wait for records.
@@ -67,12 +69,8 @@ impl<'a> RangeReader<'a> {
         let Some(range) = self.remaining.pop() else { return Ok(None) };
         let Range { partition, from, to } = range;
         let topic = self.topic;
-        let read = |_| async move {
-            let behind = || ClusterError::Retriable(format!("partition {partition} has not committed offset {from}"));
-            let fetched = topic.cluster.route(&topic.image()?, partition).read(read_from(from)).await?;
-            Some(fetched).filter(|fetched| fetched.next_offset > from).ok_or_else(behind)
-        };
-        let Fetched { mut records, next_offset, .. } = match topic.cluster.retry(read).await {
+        let fetched = topic.cluster.retry(|_| read_past(topic, partition, from)).await;
+        let Fetched { mut records, next_offset, .. } = match fetched {
             Err(ClusterError::OutOfRange) => return Err(expired(partition, from)),
             Err(error @ ClusterError::Retriable(_)) => return Err(Failure::new(Code::SourceUnavailable, error)),
             fetched => fetched?,
@@ -86,10 +84,18 @@ impl<'a> RangeReader<'a> {
     }
 }
 
+async fn read_past(topic: &Topic, partition: i32, from: i64) -> Result<Fetched, ClusterError> {
+    let fetched = topic.cluster.route(&topic.image()?, partition).read(read_from(from)).await?;
+    if fetched.next_offset <= from {
+        return Err(ClusterError::Retriable(format!("partition {partition} has not committed offset {from}")));
+    }
+    Ok(fetched)
+}
+
 /// Copies keys and values, so that the records do not keep the rest of a response in memory.
 fn compact(records: &mut [millrace_client::Record]) {
-    let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
-    let mut copy = BytesMut::with_capacity(records.iter().map(|it| length(&it.key) + length(&it.value)).sum());
+    let bytes = records.iter().flat_map(|record| [&record.key, &record.value]).flatten().map(Bytes::len).sum();
+    let mut copy = BytesMut::with_capacity(bytes);
     for field in records.iter_mut().flat_map(|record| [&mut record.key, &mut record.value]).flatten() {
         copy.extend_from_slice(field);
         *field = copy.split().freeze();
@@ -101,17 +107,15 @@ pub fn unpack(stream: &DeliveryStream, partition: i32, stored: millrace_client::
     let Some(data) = stored.value else { return };
     let arrival = if stored.timestamp > 0 { stored.timestamp } else { stream.created };
     let origin = Origin { partition, offset: stored.offset, arrival, ..Origin::default() };
-    let record = |(UserRecord { key, data }, subsequence)| Record {
-        origin: Origin { subsequence, ..origin },
-        key,
-        data,
-        compressed: None,
-        encoded: None,
-    };
 
     let is_stream = matches!(stream.source.kind, SourceKind::Stream(_));
-    match is_stream.then(|| kpl::deaggregate(&data)).flatten() {
-        Some(records) => out.extend(records.into_iter().zip(0..).map(record)),
-        None => out.push(record((UserRecord { key: stored.key.unwrap_or_default(), data }, 0))),
+    if is_stream && let Some(records) = kpl::deaggregate(&data) {
+        out.extend(records.into_iter().zip(0..).map(|(record, subsequence)| to_record(record, origin, subsequence)));
+    } else {
+        out.push(to_record(UserRecord { key: stored.key.unwrap_or_default(), data }, origin, 0));
     }
+}
+
+fn to_record(UserRecord { key, data }: UserRecord, origin: Origin, subsequence: u32) -> Record {
+    Record { origin: Origin { subsequence, ..origin }, key, data, compressed: None, encoded: None }
 }

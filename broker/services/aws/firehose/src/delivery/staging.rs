@@ -123,11 +123,15 @@ pub async fn stage(
     let weight: usize = buffers.iter().map(|buffer| buffer.weight).sum();
     let expansion = if pipeline.processors.unpacking.gzip || decoding.is_some() { MAX_EXPANSION } else { EXPANSION };
     let is_external = decoding.as_ref().is_some_and(|decoding| decoding.is_external);
-    let pool = match pipeline.processors.lambda {
-        _ if is_external && stats.is_endpoint_slow.load(Ordering::Relaxed) => Pool::Slow,
-        None if !is_external => Pool::Local,
-        Some(_) if stats.is_lambda_slow.load(Ordering::Relaxed) => Pool::Slow,
-        None | Some(_) => Pool::External,
+    let has_lambda = pipeline.processors.lambda.is_some();
+    let is_slow = (is_external && stats.is_endpoint_slow.load(Ordering::Relaxed))
+        || (has_lambda && stats.is_lambda_slow.load(Ordering::Relaxed));
+    let pool = if is_slow {
+        Pool::Slow
+    } else if is_external || has_lambda {
+        Pool::External
+    } else {
+        Pool::Local
     };
     let memory = firehose.memory.reserve(pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
 
@@ -196,7 +200,7 @@ impl Stager<'_> {
         while !queue.is_empty() {
             let pipeline = self.pipeline.clone();
             let (mut input, mut weight) = std::mem::take(&mut self.input);
-            let work = move || {
+            let work = blocking(move || {
                 let mut failed = Vec::new();
                 while weight < STEP_BYTES
                     && let Some(record) = queue.pop_front()
@@ -214,10 +218,10 @@ impl Stager<'_> {
                 }
 
                 (queue, (input, weight), failed)
-            };
+            });
 
             let failed;
-            (queue, self.input, failed) = blocking(work).await?;
+            (queue, self.input, failed) = work.await?;
             self.append(failed).await?;
             if self.input.1 >= STEP_BYTES {
                 self.step().await?;
@@ -233,8 +237,9 @@ impl Stager<'_> {
             return self.decode(records.into_iter().map(|it| Transformed::Ok(it, BTreeMap::new())).collect()).await;
         };
 
-        let invoke = |run| function.transform(&self.firehose.functions, &self.events, run);
-        let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes).map(invoke).collect();
+        let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes)
+            .map(|run| function.transform(&self.firehose.functions, &self.events, run))
+            .collect();
         let responses = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect();
         let results: Vec<_> = self.memory.wait_for(responses, &self.stats.is_lambda_slow).await?;
         for (transformed, failure) in results {
@@ -256,13 +261,13 @@ impl Stager<'_> {
                 decoding.load(next).await?;
             }
 
-            let work = move || {
+            let work = blocking(move || {
                 let step = decoding.decode(&mut queue, STEP_BYTES);
                 (decoding, queue, step)
-            };
+            });
 
             let step;
-            (decoding, queue, step) = blocking(work).await?;
+            (decoding, queue, step) = work.await?;
             self.append(step.failed).await?;
             self.finish(step.decoded).await?;
         }
@@ -279,15 +284,18 @@ impl Stager<'_> {
             results = self.firehose.queries.evaluate(query, &pipeline.s3.prefix, &records).await?.into_iter();
         }
 
-        let finish = move |transformed| match transformed {
-            Transformed::Ok(record, lambda_keys) => {
-                let query_keys = results.next().unwrap_or_else(|| Ok(Keys::new()));
-                Some(pipeline.processors.finish(record, &lambda_keys, query_keys, &pipeline.s3.prefix))
-            }
-            Transformed::Dropped => None,
-            Transformed::Failed(record) => Some(Processed::Failed(record)),
-        };
-        self.append(blocking(move || transformed.into_iter().filter_map(finish).collect()).await?).await
+        let work = blocking(move || {
+            let processed = transformed.into_iter().filter_map(|transformed| match transformed {
+                Transformed::Ok(record, lambda_keys) => {
+                    let query_keys = results.next().unwrap_or_else(|| Ok(Keys::new()));
+                    Some(pipeline.processors.finish(record, &lambda_keys, query_keys, &pipeline.s3.prefix))
+                }
+                Transformed::Dropped => None,
+                Transformed::Failed(record) => Some(Processed::Failed(record)),
+            });
+            processed.collect()
+        });
+        self.append(work.await?).await
     }
 
     async fn append(&mut self, processed: Vec<Processed>) -> Result<(), Failure> {
@@ -304,10 +312,10 @@ impl Stager<'_> {
             }
 
             let batch = &batch.finish();
-            let append = |route: Route| async move {
+            let append = self.topic.request(0, |route: Route| async move {
                 route.append(batch.clone()).await.map_err(|error| ClusterError::Retriable(error.to_string()))
-            };
-            let first = self.topic.request(0, append).await?;
+            });
+            let first = append.await?;
             for (record, offset) in run.iter().zip(first..) {
                 self.cutter.add(0, offset..offset + 1, [record], limits);
             }

@@ -112,46 +112,52 @@ impl Lambda {
             by_id.entry(&returned.record_id).or_default().push(returned);
         }
 
-        let result = |record: &Record| {
+        let mut transformed = Vec::with_capacity(records.len());
+        for record in records {
             let returned = by_id.get(record.origin.id().as_str()).map_or(&[][..], Vec::as_slice);
-            output.as_ref().map_err(Failure::clone).and_then(|_| interpret(record, returned)).unwrap_or_else(
-                |failure| {
-                    let details = ErrorDetails::Lambda { lambda_arn: &self.function.arn };
-                    Transformed::Failed(record.clone().into_error(&failure, attempts, Some(details)))
-                },
-            )
-        };
+            let result = match &output {
+                Ok(_) => interpret(record, returned),
+                Err(failure) => Err(failure.clone()),
+            };
+            transformed.push(result.unwrap_or_else(|failure| {
+                let details = ErrorDetails::Lambda { lambda_arn: &self.function.arn };
+                Transformed::Failed(record.clone().into_error(&failure, attempts, Some(details)))
+            }));
+        }
 
-        (records.iter().map(result).collect(), output.as_ref().err().cloned())
+        (transformed, output.as_ref().err().cloned())
     }
 
     async fn invoke(&self, invoker: &Invoker, source: &dyn EventSource, records: &[Record]) -> Result<Output, Failure> {
         let slot = invoker.slot(&self.function).await;
         let returned = slot.invoke(event(source, records).into(), TIMEOUT).await?;
 
-        let invalid = |error| format!("the function must return {{\"records\": [...]}}: {error}");
-        serde_json::from_slice(&returned).map_err(|e| Failure::new("Lambda.JsonProcessingException", invalid(e)))
+        serde_json::from_slice(&returned).map_err(|error| {
+            let message = format!("the function must return {{\"records\": [...]}}: {error}");
+            Failure::new("Lambda.JsonProcessingException", message)
+        })
     }
 }
 
 /// `returned` has the function's records with the id of `record`.
 fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed, Failure> {
-    let fail = |code: &str, message: &str| Failure::permanent(format!("Lambda.{code}"), message);
     let returned = match returned {
         [one] => one,
-        [] => return Err(fail("MissingRecordId", "the function did not return this recordId")),
-        _ => return Err(fail("DuplicatedRecordId", "the function returned this recordId more than once")),
+        [] => return Err(rejection("MissingRecordId", "the function did not return this recordId")),
+        _ => return Err(rejection("DuplicatedRecordId", "the function returned this recordId more than once")),
     };
     match returned.result.as_deref() {
         Some("Ok") => {}
         Some("Dropped") => return Ok(Transformed::Dropped),
-        Some("ProcessingFailed") => return Err(fail("ProcessingFailed", "the function returned ProcessingFailed")),
-        _ => return Err(fail("InvalidReturnFormat", "result must be Ok, Dropped or ProcessingFailed")),
+        Some("ProcessingFailed") => {
+            return Err(rejection("ProcessingFailed", "the function returned ProcessingFailed"));
+        }
+        _ => return Err(rejection("InvalidReturnFormat", "result must be Ok, Dropped or ProcessingFailed")),
     }
 
     let data = returned.data.as_ref().or(returned.kafka_record_value.as_ref());
     let data = data.and_then(|data| STANDARD.decode(data).ok());
-    let data = data.ok_or_else(|| fail("InvalidReturnFormat", "the record's data is missing or not base64"))?;
+    let data = data.ok_or_else(|| rejection("InvalidReturnFormat", "the record's data is missing or not base64"))?;
     let keys = returned.metadata.partition_keys.iter().filter_map(|(name, value)| {
         let text = match value {
             Value::String(text) => text.clone(),
@@ -162,4 +168,8 @@ fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed,
     });
 
     Ok(Transformed::Ok(Record { data: data.into(), compressed: None, ..record.clone() }, keys.collect()))
+}
+
+fn rejection(code: &str, message: &str) -> Failure {
+    Failure::permanent(format!("Lambda.{code}"), message)
 }
