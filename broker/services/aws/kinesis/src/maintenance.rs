@@ -69,14 +69,14 @@ async fn advance(kinesis: &Kinesis, view: View, splits: Vec<u128>) -> millrace_m
             Err(error) => tracing::warn!(stream, %error, "failed to finish resharding; retrying"),
         }
     } else if view.open_shards().len() + splits.len() <= MAX_ON_DEMAND_SHARDS {
-        let target = |now: &View| {
+        let resharding = reshard::reshard(kinesis, stream, |now| {
             if now.parsed.version == view.parsed.version {
                 Ok(plan::boundaries(now).into_iter().chain(splits.iter().copied()).collect())
             } else {
                 Err(Error::in_use("The stream has changed."))
             }
-        };
-        if reshard::reshard(kinesis, stream, target).await.is_ok() {
+        });
+        if resharding.await.is_ok() {
             tracing::info!(stream, shards = splits.len(), "split the throttled shards of an on-demand stream");
         }
     }

@@ -126,14 +126,15 @@ impl Cursor {
 
     /// A view that has the cursor's shard.
     pub async fn view(&self, kinesis: &Kinesis) -> Result<View, Error> {
-        let check = |view: &View| {
-            if view.created_ms == self.created_ms {
-                view.retained(ShardId(self.shard)).map(drop)
-            } else {
-                Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream)))
-            }
-        };
-        kinesis.local(&self.stream, check).await
+        kinesis.local(&self.stream, |view| self.check_shard(view)).await
+    }
+
+    fn check_shard(&self, view: &View) -> Result<(), Error> {
+        if view.created_ms == self.created_ms {
+            view.retained(ShardId(self.shard)).map(drop)
+        } else {
+            Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream)))
+        }
     }
 
     /// Adds the next records to `page`, up to `limit` in all, and advances. Returns the view that it used. Cancel safe.
@@ -211,20 +212,26 @@ fn route(view: &View, shard: &Shard) -> Result<Option<Route>, ClusterError> {
 
 async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, ClusterError> {
     let Some(route) = route(view, shard)? else { return Ok(shard.first_offset) };
-    let end = async || if let Some(end) = shard.end_offset() { Ok(end) } else { route.end().await };
     let offset = match start {
-        Start::Offset(offset) if offset > end().await? => return Err(ClusterError::OutOfRange),
+        Start::Offset(offset) if offset > shard_end(shard, &route).await? => return Err(ClusterError::OutOfRange),
         Start::Offset(offset) => offset,
-        Start::Latest => end().await?,
+        Start::Latest => shard_end(shard, &route).await?,
         Start::Time(ms) if ms.max(view.horizon_ms()) < view.created_ms => shard.first_offset,
         Start::Time(ms) => {
             // In this order, a record that arrives in between is not skipped.
-            let end = end().await?;
-            route.offset_at(ms.max(view.horizon_ms())).await?.map_or(end, |offset| offset.min(end))
+            let end = shard_end(shard, &route).await?;
+            match route.offset_at(ms.max(view.horizon_ms())).await? {
+                Some(offset) => offset.min(end),
+                None => end,
+            }
         }
     };
 
     Ok(offset.max(shard.first_offset))
+}
+
+async fn shard_end(shard: &Shard, route: &Route) -> Result<i64, ClusterError> {
+    if let Some(end) = shard.end_offset() { Ok(end) } else { route.end().await }
 }
 
 async fn fetch(view: &View, shard: &Shard, read: Read) -> Result<Fetched, ClusterError> {

@@ -22,34 +22,39 @@ pub async fn reshard(
     name: &str,
     target: impl Fn(&View) -> Result<BTreeSet<u128>, Error>,
 ) -> Result<(), Error> {
-    let begin = |view: &View, stream: &mut Stream| {
-        if !view.pending.is_empty() {
-            return Err(Error::in_use(format!("Stream {name} is UPDATING; wait until it is ACTIVE.")));
-        }
-
-        let target = target(view)?;
-        if target.len() > MAX_SHARDS {
-            return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
-        }
-
-        let horizon = view.horizon_ms();
-        stream.shards.retain(|shard| shard.closed_ms() > horizon);
-        let fenced = plan::begin(stream, &target);
-        if stream.shards.len() + stream.pending.len() > MAX_RETAINED_SHARDS {
-            let why = format!(
-                "A stream cannot have more than {MAX_RETAINED_SHARDS} open and closed shards; wait until some expire."
-            );
-            return Err(Error::limit_exceeded(why));
-        }
-        Ok(Some(Layout { fenced, ..stream.layout() }))
-    };
-
-    kinesis.update(name, begin).await?;
+    kinesis.update(name, |view, stream| begin(name, view, stream, &target).map(Some)).await?;
     // After a failure the stream stays UPDATING, and any broker's maintenance finishes it.
     if let Ok(view) = kinesis.view(&kinesis.cluster.image(), name) {
         let _ = finish(kinesis, &view).await;
     }
     Ok(())
+}
+
+fn begin(
+    name: &str,
+    view: &View,
+    stream: &mut Stream,
+    target: impl Fn(&View) -> Result<BTreeSet<u128>, Error>,
+) -> Result<Layout, Error> {
+    if !view.pending.is_empty() {
+        return Err(Error::in_use(format!("Stream {name} is UPDATING; wait until it is ACTIVE.")));
+    }
+
+    let target = target(view)?;
+    if target.len() > MAX_SHARDS {
+        return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
+    }
+
+    let horizon = view.horizon_ms();
+    stream.shards.retain(|shard| shard.closed_ms() > horizon);
+    let fenced = plan::begin(stream, &target);
+    if stream.shards.len() + stream.pending.len() > MAX_RETAINED_SHARDS {
+        let why = format!(
+            "A stream cannot have more than {MAX_RETAINED_SHARDS} open and closed shards; wait until some expire."
+        );
+        return Err(Error::limit_exceeded(why));
+    }
+    Ok(Layout { fenced, ..stream.layout() })
 }
 
 /// Closes the closing shards and opens the pending ones. Brokers may race: the first to store its result wins.

@@ -103,15 +103,12 @@ impl Shards {
 
     /// The run that holds `offset`, if reading it keeps the order of each key: `is_finished` must hold for its ancestors.
     pub fn next_run(&self, partition: i32, offset: i64, is_finished: impl Fn(&Run) -> bool) -> Option<Run> {
-        let expired = |end: i64| {
-            (offset < end).then_some(Run { shard: None, partition, first_offset: offset, end_offset: Some(end) })
-        };
         let Some(shard) = self.in_partition(partition).find(|shard| shard.end_offset().is_none_or(|end| offset < end))
         else {
-            return expired(*self.stream.partition_ends.get(partition as usize)?);
+            return expired_run(partition, offset, *self.stream.partition_ends.get(partition as usize)?);
         };
         if offset < shard.first_offset {
-            return expired(shard.first_offset);
+            return expired_run(partition, offset, shard.first_offset);
         }
 
         // The end of a closing shard is not known yet.
@@ -131,6 +128,10 @@ impl Shards {
         }
         true
     }
+}
+
+fn expired_run(partition: i32, offset: i64, end: i64) -> Option<Run> {
+    if offset < end { Some(Run { shard: None, partition, first_offset: offset, end_offset: Some(end) }) } else { None }
 }
 
 #[cfg(test)]

@@ -99,12 +99,10 @@ async fn put(
     entries: &[Entry],
     dry_run: Option<bool>,
 ) -> Result<(Vec<Outcome>, EncryptionType), Error> {
-    let validate =
-        |view: &View| entries.iter().map(|entry| check_entry(entry, view)).collect::<Result<Vec<u128>, Error>>();
     let mut view = kinesis.local(name, |_| Ok(())).await?;
-    let hashes = match validate(&view) {
+    let hashes = match check_entries(entries, &view) {
         // Another broker may just have raised the size limit.
-        Err(_) => validate(&kinesis.current(name).await?)?,
+        Err(_) => check_entries(entries, &kinesis.current(name).await?)?,
         Ok(hashes) => hashes,
     };
     if entries.iter().map(size).sum::<usize>() > MAX_RECORD_BYTES {
@@ -130,15 +128,20 @@ async fn put(
         }
     };
 
-    let unavailable = || Err(Error::internal(format!("The record was not stored: {failure}")));
-    let outcomes = outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unavailable));
+    let outcomes = outcomes.into_iter().map(|outcome| {
+        outcome.unwrap_or_else(|| Err(Error::internal(format!("The record was not stored: {failure}"))))
+    });
     Ok((outcomes.collect(), view.encryption_type()))
+}
+
+fn check_entries(entries: &[Entry], view: &View) -> Result<Vec<u128>, Error> {
+    entries.iter().map(|entry| check_entry(entry, view)).collect()
 }
 
 fn throttle(view: &View, hash: u128, bytes: usize) -> Option<Error> {
     let id = view.shard_of(hash)?.id;
     let admitted = view.traffic(id, |traffic| traffic.admit_write(hash, bytes, Instant::now()));
-    (!admitted).then(|| view.throughput_exceeded(id))
+    if admitted { None } else { Some(view.throughput_exceeded(id)) }
 }
 
 /// Appends one batch to each shard, of the entries without an outcome. Returns a cause if some must be retried.
