@@ -78,8 +78,12 @@ impl Reservation {
             return true;
         }
 
-        let acquire = |semaphore: &&Arc<Semaphore>| Arc::clone(semaphore).try_acquire_many_owned(missing as u32).ok();
-        let Some(acquired) = semaphores.iter().map(acquire).collect::<Option<Vec<_>>>() else { return false };
+        let mut acquired = Vec::new();
+        for semaphore in semaphores {
+            let Ok(permit) = Arc::clone(semaphore).try_acquire_many_owned(missing as u32) else { return false };
+            acquired.push(permit);
+        }
+
         self.permits += missing;
         self.held.extend(acquired);
         true

@@ -71,9 +71,7 @@ impl<'a> Response<'a> {
                 (Identifier::SequenceNumber(text), Kind::Stream(shards, shard)) => {
                     shards.parse_sequence(*shard, text).map(|number| number.offset(false))
                 }
-                (Identifier::Kafka { partition, offset }, Kind::Kafka { .. }) => {
-                    (*partition == name).then_some(*offset)
-                }
+                (Identifier::Kafka { partition, offset }, Kind::Kafka { .. }) if *partition == name => Some(*offset),
                 _ => None,
             };
             let index = offset.and_then(|offset| batch.binary_search_by_key(&offset, |record| record.offset).ok());

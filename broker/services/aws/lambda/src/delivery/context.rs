@@ -99,15 +99,17 @@ impl Context {
     }
 
     pub fn source(&self, rules: &Rules) -> Result<Topic, Failure> {
-        let deleted = || Failure::new("Source.NotFound", "the source was deleted; create a new mapping");
-        let cluster = self.lambda.cluster.clone();
-        Ok(Topic { id: rules.mapping.source(&cluster.image()).ok_or_else(deleted)?.id, cluster })
+        let cluster = &self.lambda.cluster;
+        match rules.mapping.source(&cluster.image()) {
+            Some(topic) => Ok(Topic { id: topic.id, cluster: cluster.clone() }),
+            None => Err(Failure::new("Source.NotFound", "the source was deleted; create a new mapping")),
+        }
     }
 
     /// Waits for the function's turn. `None` if the mapping was updated or deleted in the meantime.
     pub async fn slot<'a>(&'a self, rules: &'a Rules) -> Option<Slot<'a>> {
         let slot = self.lambda.outputs.functions.slot(&rules.function).await;
-        self.confirm(rules).await.then_some(slot)
+        if self.confirm(rules).await { Some(slot) } else { None }
     }
 
     /// Waits until this broker is known to own the mapping, and returns whether the rules still apply.

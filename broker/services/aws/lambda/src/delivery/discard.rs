@@ -182,14 +182,14 @@ async fn append(cx: &Context, name: &str, key: Option<&[u8]>, value: &[u8]) -> R
     let batch: &BytesMut = &builder.finish();
 
     let cluster = &cx.lambda.cluster;
-    let attempt = |image: Arc<Image>| async move {
+    let append = cluster.retry(|image: Arc<Image>| async move {
         // The right to write to a topic does not extend to a stream that has taken its name.
         let topic = image.topic(name).filter(|topic| topic.owner.is_none());
         let topic = topic.ok_or_else(|| ClusterError::Rejected(ErrorCode::UnknownTopicOrPartition.into()))?;
         let partition = key.map_or(0, |key| partition_for_key(key, topic.partitions.len() as i32));
         cluster.route(topic, partition).append(batch.clone()).await.map(drop)
-    };
-    cluster.retry(attempt).await
+    });
+    append.await
 }
 
 fn report(
@@ -226,15 +226,16 @@ fn report(
 fn batch_info<'a>(origin: &'a Origin, records: &[&Record], payload_size: usize) -> BatchInfo<'a> {
     let first = records[0];
     let last = records[records.len() - 1];
-    let time = |record: &Record| IsoTimestamp(Timestamp(record.timestamp));
+    let first_time = IsoTimestamp(Timestamp(first.timestamp));
+    let last_time = IsoTimestamp(Timestamp(last.timestamp));
 
     match &origin.kind {
         Kind::Stream(shards, shard) => BatchInfo::KinesisBatchInfo {
             shard_id: shard.to_string(),
             start_sequence_number: shards.sequence_of(*shard, first.offset).to_string(),
             end_sequence_number: shards.sequence_of(*shard, last.offset).to_string(),
-            approximate_arrival_of_first_record: time(first),
-            approximate_arrival_of_last_record: time(last),
+            approximate_arrival_of_first_record: first_time,
+            approximate_arrival_of_last_record: last_time,
             batch_size: records.len(),
             stream_arn: &origin.source_arn,
         },
@@ -242,8 +243,8 @@ fn batch_info<'a>(origin: &'a Origin, records: &[&Record], payload_size: usize) 
             let info = RecordsInfo {
                 first_record_offset: first.offset,
                 last_record_offset: last.offset,
-                first_record_timestamp: time(first),
-                last_record_timestamp: time(last),
+                first_record_timestamp: first_time,
+                last_record_timestamp: last_time,
             };
             BatchInfo::KafkaBatchInfo {
                 batch_size: records.len(),

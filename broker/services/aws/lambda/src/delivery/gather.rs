@@ -170,9 +170,11 @@ impl Gather<'_> {
         }
 
         let read = Read { from, max_bytes: self.read_bytes(), wait };
-        let attempt =
-            |_| self.cx.order.read(&self.topic, self.partition, read, |partition| self.cx.checkpoint(partition));
-        self.topic.cluster.retry(attempt).await
+        let cx = self.cx;
+        self.topic
+            .cluster
+            .retry(|_| cx.order.read(&self.topic, self.partition, read, |partition| cx.checkpoint(partition)))
+            .await
     }
 
     /// With a backlog, all partitions must fit in the mapping's share at once.
@@ -227,9 +229,12 @@ fn weight(origin: &Origin, records: &[Record]) -> usize {
 }
 
 fn bytes_in_memory(record: &Record) -> usize {
-    let length = |field: &Option<Bytes>| field.as_ref().map_or(0, Bytes::len);
-    let headers = record.headers.iter().map(|header| size_of_val(header) + header.0.len() + length(&header.1));
-    size_of_val(record) + length(&record.key) + length(&record.value) + headers.sum::<usize>()
+    let headers = record.headers.iter().map(|header| size_of_val(header) + header.0.len() + field_bytes(&header.1));
+    size_of_val(record) + field_bytes(&record.key) + field_bytes(&record.value) + headers.sum::<usize>()
+}
+
+fn field_bytes(field: &Option<Bytes>) -> usize {
+    field.as_ref().map_or(0, Bytes::len)
 }
 
 fn bootstrap_servers(image: &Image) -> String {

@@ -103,18 +103,24 @@ impl Lane {
     fn next_batch<'r>(&self, pass: &Pass<'_>, records: &'r [&'r Record]) -> (&'r [&'r Record], Option<Condition>) {
         let end = self.ends.last().copied().unwrap_or(i64::MAX);
         let oldest = pass.rules.max_age_ms.map(|age| Timestamp::now().0 - age);
-        // A Kafka record without a timestamp has no age.
-        let is_expired = |record: &Record| oldest.is_some_and(|oldest| (0..oldest).contains(&record.timestamp));
-        let are_expired = is_expired(records[0]);
+        let are_expired = is_expired(records[0], oldest);
 
         let mut bytes = ENVELOPE_BYTES + pass.window.as_ref().map_or(0, |window| window.state_bytes());
-        let belongs = |record: &&&Record| {
+        let mut count = 0;
+        for record in records.iter().take(pass.rules.batch_size) {
             bytes += pass.origin.weight(record);
-            bytes <= MAX_PAYLOAD_BYTES && record.offset < end && is_expired(record) == are_expired
-        };
-        match records.iter().take(pass.rules.batch_size).take_while(belongs).count() {
-            0 => (&records[..1], Some(Condition::MaximumPayloadSizeExceeded)),
-            count => (&records[..count], are_expired.then_some(Condition::RecordAgeExceeded)),
+            if bytes > MAX_PAYLOAD_BYTES || record.offset >= end || is_expired(record, oldest) != are_expired {
+                break;
+            }
+            count += 1;
+        }
+
+        if count == 0 {
+            (&records[..1], Some(Condition::MaximumPayloadSizeExceeded))
+        } else if are_expired {
+            (&records[..count], Some(Condition::RecordAgeExceeded))
+        } else {
+            (&records[..count], None)
         }
     }
 
@@ -123,7 +129,7 @@ impl Lane {
         let (_, failure) = self.exhausted.as_ref().filter(|(end, _)| *end == end_of(batch))?;
         let is_final =
             rules.max_retries.is_some_and(|retries| self.attempts > retries) && !(rules.bisects && batch.len() > 1);
-        is_final.then(|| Condition::RetryAttemptsExhausted(failure.clone()))
+        if is_final { Some(Condition::RetryAttemptsExhausted(failure.clone())) } else { None }
     }
 
     fn handle_failure(
@@ -165,6 +171,11 @@ impl Lane {
 
 fn end_of(batch: &[&Record]) -> i64 {
     batch.last().map_or(0, |record| record.offset + 1)
+}
+
+/// A Kafka record without a timestamp has no age.
+fn is_expired(record: &Record, oldest_ms: Option<i64>) -> bool {
+    oldest_ms.is_some_and(|oldest| (0..oldest).contains(&record.timestamp))
 }
 
 impl Pass<'_> {

@@ -74,10 +74,12 @@ impl Reader {
         }
 
         let is_retry = self.lanes.iter().any(Lane::is_retrying);
-        let wait = match self.window {
-            _ if is_retry || !self.is_at_end => Duration::ZERO,
-            Some(_) => WINDOW_WAIT,
-            None => IDLE_WAIT,
+        let wait = if is_retry || !self.is_at_end {
+            Duration::ZERO
+        } else if self.window.is_some() {
+            WINDOW_WAIT
+        } else {
+            IDLE_WAIT
         };
         let window = if is_retry { Duration::ZERO } else { rules.batching_window };
         let gather = Gather { cx: &self.cx, rules: &rules, topic, partition: self.partition, wait, window };
@@ -135,26 +137,24 @@ impl Reader {
         let count = self.lanes.len();
         let mut shares: Vec<Vec<&Record>> = vec![Vec::new(); count];
         for record in &gathered.records {
-            let hash = || record.key.as_deref().map_or(record.offset as u32, crc_fast::crc32_iso_hdlc) as usize;
-            shares[if count == 1 { 0 } else { hash() % count }].push(record);
+            shares[lane_of(record, count)].push(record);
         }
 
         let cx = &*self.cx;
         let partition = self.partition;
         let has_window = self.window.is_some();
-        let positions = Mutex::new(self.lanes.iter().map(|lane| lane.next).collect::<Vec<_>>());
-        let report = &|index: usize, next: i64| {
-            let mut positions = positions.lock();
-            positions[index] = next;
-            if !has_window {
-                cx.set_checkpoint(partition, positions.iter().copied().min().unwrap_or(next));
-            }
-        };
+        let positions = &Mutex::new(self.lanes.iter().map(|lane| lane.next).collect::<Vec<_>>());
 
         let mut window = self.window.as_mut();
         let passes = self.lanes.iter_mut().zip(&shares).enumerate().map(|(index, (lane, records))| {
             let pass = Pass { cx, rules, origin: &gathered.origin, window: window.take() };
-            lane.deliver(pass, records, gathered.to, move |next| report(index, next))
+            lane.deliver(pass, records, gathered.to, move |next| {
+                let mut positions = positions.lock();
+                positions[index] = next;
+                if !has_window {
+                    cx.set_checkpoint(partition, positions.iter().copied().min().unwrap_or(next));
+                }
+            })
         });
         let passes: Vec<_> = passes.collect();
         join_all(passes).await.into_iter().collect()
@@ -162,7 +162,6 @@ impl Reader {
 
     /// An aggregate holds records of any keys, so it is delivered with nothing beside it.
     fn choose_lanes(&mut self, rules: &Rules, gathered: &mut Gathered) {
-        let is_aggregate = |record: &Record| record.value.as_ref().is_some_and(|data| data.starts_with(&kpl::MAGIC));
         let first_aggregate = gathered.records.iter().position(is_aggregate);
 
         let position = self.position();
@@ -217,4 +216,20 @@ impl Reader {
             self.cx.shard_finished.notify_waiters();
         }
     }
+}
+
+fn lane_of(record: &Record, lanes: usize) -> usize {
+    if lanes == 1 {
+        return 0;
+    }
+
+    let hash = match &record.key {
+        Some(key) => crc_fast::crc32_iso_hdlc(key),
+        None => record.offset as u32,
+    };
+    hash as usize % lanes
+}
+
+fn is_aggregate(record: &Record) -> bool {
+    record.value.as_ref().is_some_and(|data| data.starts_with(&kpl::MAGIC))
 }

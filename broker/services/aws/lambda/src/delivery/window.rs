@@ -59,10 +59,9 @@ impl Window {
     }
 
     pub fn members<'a>(&'a self, source_arn: &'a str, is_final: bool) -> WindowMembers<'a> {
-        let empty = || serde_json::from_str("{}").unwrap_or(RawValue::NULL);
         WindowMembers {
             window: self.span,
-            state: self.state.as_deref().unwrap_or_else(empty),
+            state: self.state.as_deref().unwrap_or_else(|| serde_json::from_str("{}").unwrap_or(RawValue::NULL)),
             shard_id: self.shard.to_string(),
             source_arn,
             is_final_invoke_for_window: is_final,
