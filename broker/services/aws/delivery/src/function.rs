@@ -173,15 +173,16 @@ struct RuntimeError {
 
 /// AWS's runtime interface emulator sets neither header, and reports an error or a timeout only in the body.
 fn is_function_error(response: &Response) -> bool {
-    let has = |header| response.headers.contains_key(header);
-    let has_error_body = || {
-        let RuntimeError { error_type, error_message } = response.json();
-        (error_type.is_some() && error_message.is_some()) || response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE)
-    };
-
     match response.status {
-        StatusCode::OK if has("x-amz-function-error") => true,
-        StatusCode::OK | StatusCode::BAD_GATEWAY => !has("x-amz-executed-version") && has_error_body(),
+        StatusCode::OK if response.headers.contains_key("x-amz-function-error") => true,
+        StatusCode::OK | StatusCode::BAD_GATEWAY => {
+            !response.headers.contains_key("x-amz-executed-version") && has_error_body(response)
+        }
         _ => false,
     }
+}
+
+fn has_error_body(response: &Response) -> bool {
+    let RuntimeError { error_type, error_message } = response.json();
+    (error_type.is_some() && error_message.is_some()) || response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE)
 }

@@ -63,11 +63,9 @@ impl KeyOrder {
             return Ok(Some(Ordered { fetched: route.read(read).await?, shard: None, shard_end: None }));
         };
 
-        let is_finished = |run: &Run| {
-            let is_truncated = || run.shard.is_some_and(|id| self.truncated.lock().contains(&id.0));
-            run.end_offset.is_some_and(|end| delivered(run.partition) >= end) || is_truncated()
+        let Some(run) = shards.next_run(partition, read.from, |run| self.is_finished(run, &delivered)) else {
+            return Ok(None);
         };
-        let Some(run) = shards.next_run(partition, read.from, is_finished) else { return Ok(None) };
 
         let mut fetched = route.read(read).await?;
         if let Some(end) = run.end_offset {
@@ -78,5 +76,10 @@ impl KeyOrder {
             }
         }
         Ok(Some(Ordered { fetched, shard: run.shard.map(|id| (shards, id)), shard_end: run.end_offset }))
+    }
+
+    fn is_finished(&self, run: &Run, delivered: impl Fn(i32) -> i64) -> bool {
+        run.end_offset.is_some_and(|end| delivered(run.partition) >= end)
+            || run.shard.is_some_and(|id| self.truncated.lock().contains(&id.0))
     }
 }

@@ -45,11 +45,12 @@ pub fn deaggregate(data: &Bytes) -> Option<Vec<UserRecord>> {
         return None;
     }
 
-    let unpack = |entry: Entry| {
-        let key = partition_keys.get(usize::try_from(entry.partition_key_index?).ok()?)?.clone();
-        Some(UserRecord { key, data: entry.data? })
-    };
-    records.into_iter().map(unpack).collect()
+    records.into_iter().map(|entry| unpack(entry, &partition_keys)).collect()
+}
+
+fn unpack(entry: Entry, partition_keys: &[Bytes]) -> Option<UserRecord> {
+    let key = partition_keys.get(usize::try_from(entry.partition_key_index?).ok()?)?.clone();
+    Some(UserRecord { key, data: entry.data? })
 }
 
 /// Frames a protobuf message as an aggregate.

@@ -131,8 +131,8 @@ fn run_workers<S: Service>(service: &Arc<S>, image: &Image, this: Option<Owner>,
             None => delivery.worker = None,
             Some(this) if delivery.worker.as_ref().is_none_or(AbortOnDropHandle::is_finished) => {
                 let name = name.clone();
-                let worker = move |service| deliver(service, name.clone(), this);
-                let task = tokio::spawn(restarting(S::TASK, service.clone(), worker));
+                let worker = restarting(S::TASK, service.clone(), move |service| deliver(service, name.clone(), this));
+                let task = tokio::spawn(worker);
                 delivery.worker = Some(AbortOnDropHandle::new(task));
             }
             Some(_) => {}

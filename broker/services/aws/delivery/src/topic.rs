@@ -50,25 +50,28 @@ impl Topic {
 
     /// The first offsets at or after a time in ms since 1970, or else the end offsets.
     pub async fn start_offsets(&self, time_ms: Option<i64>) -> Result<BTreeMap<i32, i64>, ClusterError> {
-        let start = |route: Route| async move {
-            // In this order, a record that arrives in between is not skipped.
-            let end = route.end().await?;
-            let Some(time_ms) = time_ms else { return Ok(end) };
-            Ok(route.offset_at(time_ms).await?.unwrap_or(end))
-        };
-
         let mut offsets = BTreeMap::new();
         for partition in self.partitions() {
-            offsets.insert(partition, self.request(partition, start).await?);
+            offsets.insert(partition, self.request(partition, |route| start_offset(route, time_ms)).await?);
         }
         Ok(offsets)
     }
 
     /// The offset nearest to `offset` that exists, after retention or an unclean election removed that one.
     pub async fn nearest(&self, partition: i32, offset: i64) -> Result<i64, ClusterError> {
-        let nearest = |route: Route| async move { Ok(offset.min(route.end().await?).max(route.start().await?)) };
-        self.request(partition, nearest).await
+        self.request(partition, |route| nearest_offset(route, offset)).await
     }
+}
+
+async fn start_offset(route: Route, time_ms: Option<i64>) -> Result<i64, ClusterError> {
+    // In this order, a record that arrives in between is not skipped.
+    let end = route.end().await?;
+    let Some(time_ms) = time_ms else { return Ok(end) };
+    Ok(route.offset_at(time_ms).await?.unwrap_or(end))
+}
+
+async fn nearest_offset(route: Route, offset: i64) -> Result<i64, ClusterError> {
+    Ok(offset.min(route.end().await?).max(route.start().await?))
 }
 
 pub fn expired(partition: i32, offset: i64) -> Failure {
