@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 use millrace_replica::Partition;
 use millrace_security::Operation;
 use millrace_share::{AcknowledgementBatch, Rules, SessionKey, SessionView, ShareKey, TopicPartition};
@@ -167,6 +167,11 @@ pub fn by_topic<T>(partitions: impl IntoIterator<Item = (TopicPartition, T)>) ->
         }
     }
     topics
+}
+
+pub fn readable_topic(cx: &Cx, image: &Image, name: &str) -> Result<TopicId, ErrorCode> {
+    cx.authorize_topic(Operation::Read, name)?;
+    image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// The error code and message of a result.

@@ -11,7 +11,7 @@ use millrace_wire::messages::alter_share_group_offsets_response::{
 };
 use millrace_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 
-use crate::share_requests::status;
+use crate::share_requests::{readable_topic, status};
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: AlterShareGroupOffsetsRequest) -> Response<AlterShareGroupOffsetsResponse> {
@@ -66,11 +66,6 @@ async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<T
     });
 
     Ok(altered.collect())
-}
-
-fn readable_topic(cx: &Cx, image: &Image, name: &str) -> Result<TopicId, ErrorCode> {
-    cx.authorize_topic(Operation::Read, name)?;
-    image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 fn existing_partition(

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use millrace_core::share::group_state;
-use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
+use millrace_metadata::{ApiError, ErrorCode};
 use millrace_security::Operation;
 use millrace_wire::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as Topic;
 use millrace_wire::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 
-use crate::share_requests::status;
+use crate::share_requests::{readable_topic, status};
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: DeleteShareGroupOffsetsRequest) -> Response<DeleteShareGroupOffsetsResponse> {
@@ -49,9 +49,4 @@ async fn delete(cx: &Cx, request: &DeleteShareGroupOffsetsRequest) -> Result<Vec
         Topic { topic_name: name.clone(), topic_id: result.unwrap_or_default().0, error_code, error_message }
     });
     Ok(deleted.collect())
-}
-
-fn readable_topic(cx: &Cx, image: &Image, name: &str) -> Result<TopicId, ErrorCode> {
-    cx.authorize_topic(Operation::Read, name)?;
-    image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
