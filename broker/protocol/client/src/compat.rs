@@ -3,6 +3,15 @@
 use crate::admin::transactions::OpenTransaction;
 use crate::{Client, Error};
 
+macro_rules! former_token_source_methods {
+    () => {
+        #[doc(hidden)]
+        fn token(&self) -> BoxFuture<'_, Result<Secret, String>> {
+            Box::pin(self.access_token().map_err(|error| error.to_string()))
+        }
+    };
+}
+
 #[doc(hidden)]
 impl Client {
     /// The open transactions in the partitions of `topics`, or of all topics. Skips partitions that return an error.

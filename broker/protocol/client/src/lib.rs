@@ -8,6 +8,7 @@ mod bootstrap;
 mod broker;
 mod call_error;
 mod client;
+#[macro_use]
 mod compat;
 mod config;
 mod connection;
@@ -37,7 +38,7 @@ pub use batch::{Record, decode_records, encode_batch, estimated_size};
 pub use broker::BrokerClient;
 pub use call_error::CallError;
 pub use client::Client;
-pub use config::{ClientConfig, Event, Security, TokenSource};
+pub use config::{ClientConfig, Event, Security, TokenError, TokenSource};
 pub use connection::Connection;
 pub use coordinator::retry_while_loading;
 pub use error::{ConnectError, Error, HandshakeError, UnreachableCause, check};

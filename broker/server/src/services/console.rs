@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use millrace_aws::throttle_media;
 use millrace_console::{
-    Authentication, Clip, Console, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges,
-    Shard, UserClient, VideoStream,
+    Authentication, Clip, ClipError, Console, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options,
+    Privileges, Shard, UserClient, VideoStream,
 };
 use millrace_core::Broker;
 use millrace_core::metrics::requests::api_slot;
@@ -69,9 +69,11 @@ fn open(cx: &Context<'_>) -> Option<Arc<Console>> {
 
     // Kafka clients cannot read video, so an open Kafka listener does not imply that video is public.
     let video = match cx.started.video.clone() {
-        None => Err("This broker serves no video, because aws.listeners is empty."),
+        None => Err(ClipError::Denied("This broker serves no video, because aws.listeners is empty.".into())),
         Some(_) if is_anonymous && config.aws.access_keys.is_some() && config.console.listener.is_none() => {
-            Err("Video needs an access key. To play it here, add a SASL listener or set console.listener.name.")
+            Err(ClipError::Denied(
+                "Video needs an access key. To play it here, add a SASL listener or set console.listener.name.".into(),
+            ))
         }
         Some(video) => Ok(video),
     };
@@ -101,7 +103,7 @@ fn open(cx: &Context<'_>) -> Option<Arc<Console>> {
 struct LocalHost {
     broker: Arc<Broker>,
     /// Or the reason why the console has none.
-    video: Result<Arc<Video>, &'static str>,
+    video: Result<Arc<Video>, ClipError>,
     users: UserListener,
     registry: Option<Arc<Registry>>,
     external: Option<RegistryClient>,
@@ -192,21 +194,30 @@ impl Host for LocalHost {
         self.video.iter().flat_map(|video| video.streams()).map(shown).collect()
     }
 
-    fn latest_clip<'a>(
+    fn video_clip<'a>(
         &'a self,
         stream: &'a str,
         seconds: u32,
         user: &'a Principal,
         holder: Holder,
-    ) -> BoxFuture<'a, Result<Clip, String>> {
+    ) -> BoxFuture<'a, Result<Clip, ClipError>> {
         Box::pin(async move {
             let video = self.video.clone()?;
             let pace = holder.pace.clone();
-            let media = video.latest_clip(stream, seconds, holder).await.map_err(|error| error.message)?;
-            let media =
-                throttle_media(client_quotas(&self.broker), user, pace, media).map_err(|error| error.message)?;
+            let media = video.latest_clip(stream, seconds, holder).await.map_err(clip_error)?;
+            let media = throttle_media(client_quotas(&self.broker), user, pace, media).map_err(clip_error)?;
             Ok(media.map_err(|error| error.message).boxed())
         })
+    }
+}
+
+fn clip_error(error: millrace_aws::Error) -> ClipError {
+    match (error.status, error.code) {
+        (404, _) => ClipError::NoMedia(error.message),
+        (500.., _) | (_, "ClientLimitExceededException" | "ConnectionLimitExceededException") => {
+            ClipError::Unavailable(error.message)
+        }
+        _ => ClipError::Unplayable(error.message),
     }
 }
 

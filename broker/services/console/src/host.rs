@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_http::Holder;
@@ -41,14 +42,18 @@ pub trait Host: Send + Sync {
 
     fn video_streams(&self) -> Vec<VideoStream>;
 
-    /// The newest media of a video stream, or the reason why there is none.
-    fn latest_clip<'a>(
+    /// The newest media of a video stream. Implement it: the default serves only implementations for release 0.3.0.
+    fn video_clip<'a>(
         &'a self,
         stream: &'a str,
         seconds: u32,
         user: &'a Principal,
         holder: Holder,
-    ) -> BoxFuture<'a, Result<Clip, String>>;
+    ) -> BoxFuture<'a, Result<Clip, ClipError>> {
+        Box::pin(self.latest_clip(stream, seconds, user, holder).map_err(ClipError::NoMedia))
+    }
+
+    former_host_methods!();
 }
 
 /// The rights that the authorized operations of KIP-430 do not report.
@@ -108,6 +113,22 @@ pub struct DeliveryError {
 
 /// An MP4 file, produced as it is read.
 pub type Clip = BoxStream<'static, Result<Bytes, String>>;
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ClipError {
+    /// The stream is empty or does not exist.
+    #[error("{0}")]
+    NoMedia(String),
+    /// The broker's settings keep video from the console. The text names the setting.
+    #[error("{0}")]
+    Denied(String),
+    /// A read failed, or a limit is reached. A retry may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The media does not fit MP4, or the broker lacks its master key. A retry does not help.
+    #[error("{0}")]
+    Unplayable(String),
+}
 
 #[derive(Debug, Clone, Serialize)]
 pub struct VideoStream {

@@ -2,6 +2,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod access;
+#[macro_use]
+mod compat;
 mod console;
 mod context;
 mod export;
@@ -28,8 +30,8 @@ mod visible;
 
 pub use console::Console;
 pub use host::{
-    Authentication, Clip, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges, Shard,
-    VideoStream,
+    Authentication, Clip, ClipError, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges,
+    Shard, VideoStream,
 };
 pub use millrace_http::Peer;
 pub use user_client::{SignedIn, UserClient};

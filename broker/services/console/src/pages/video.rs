@@ -5,6 +5,7 @@ use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::host::ClipError;
 use crate::params::invalid;
 use crate::reply::Reply;
 use crate::rights::{describable, require_read};
@@ -48,6 +49,27 @@ pub async fn player(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn clip(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (name, seconds) = authorize(cx).await?;
-    let clip = cx.host.latest_clip(name, seconds, &cx.session.principal, cx.holder.clone()).await;
-    clip.map(Reply::Video).map_err(|why| Error::failed(why, "`millrace video put` sends media to a stream."))
+    let clip = cx.host.video_clip(name, seconds, &cx.session.principal, cx.holder.clone()).await;
+    clip.map(Reply::Video).map_err(with_remedy)
+}
+
+fn with_remedy(error: ClipError) -> Error {
+    match error {
+        ClipError::NoMedia(why) => Error::failed(why, "`millrace video put` sends media to a stream."),
+        ClipError::Unavailable(why) => Error::failed(why, "Try again. The overview shows the cluster's health."),
+        ClipError::Denied(why) | ClipError::Unplayable(why) => Error::failed(why, ""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remedy_depends_on_why_there_is_no_clip() {
+        assert!(with_remedy(ClipError::NoMedia("why".into())).remedy().contains("video put"));
+        assert!(with_remedy(ClipError::Unavailable("why".into())).remedy().contains("Try again"));
+        assert_eq!(with_remedy(ClipError::Denied("why".into())).to_string(), "why");
+        assert_eq!(with_remedy(ClipError::Unplayable("why".into())).to_string(), "why");
+    }
 }

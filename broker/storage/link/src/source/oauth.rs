@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use millrace_client::{CallError, TokenSource};
+use millrace_client::{TokenError, TokenSource};
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::sasl::{Credentials, Secret};
 use millrace_security::tls::{TlsSettings, client_config};
@@ -13,6 +13,7 @@ use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use tokio::sync::Mutex;
 
+const NO_TOKEN: &str = "no token from the OAuth endpoint";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// Connections that open together share a token. A later one gets its own, so that it has most of its lifetime.
@@ -60,7 +61,7 @@ impl TokenEndpoint {
     }
 
     /// An error never quotes the response, which may repeat the secret.
-    async fn request(&self) -> Result<Secret, CallError> {
+    async fn request(&self) -> Result<Secret, TokenError> {
         let request = self
             .http
             .post(self.url.clone())
@@ -69,41 +70,48 @@ impl TokenEndpoint {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(self.form.clone());
 
-        let mut response = request.send().await.map_err(|error| CallError::Unavailable(root_cause(&error)))?;
+        let mut response = request.send().await.map_err(|error| unavailable(&root_cause(&error)))?;
         if !response.status().is_success() {
-            let why = format!("it returned {}; check the client id, the secret and the scope", response.status());
-            return Err(match response.status() {
-                StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CallError::Denied(why),
-                _ => CallError::Unavailable(why),
-            });
+            return Err(status_error(response.status()));
         }
 
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| CallError::Unavailable(root_cause(&error)))? {
+        while let Some(chunk) = response.chunk().await.map_err(|error| unavailable(&root_cause(&error)))? {
             if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(CallError::Unavailable(format!("its response exceeds {MAX_RESPONSE_BYTES} bytes")));
+                return Err(unavailable(&format!("its response exceeds {MAX_RESPONSE_BYTES} bytes")));
             }
             body.extend(chunk);
         }
 
         let parsed = serde_json::from_slice::<TokenResponse>(&body);
-        parsed
-            .map(|response| response.access_token)
-            .map_err(|_| CallError::Unavailable("its response has no access_token".to_owned()))
+        parsed.map(|response| response.access_token).map_err(|_| unavailable("its response has no access_token"))
     }
 }
 
 impl TokenSource for TokenEndpoint {
-    fn token(&self) -> BoxFuture<'_, Result<Secret, String>> {
+    fn access_token(&self) -> BoxFuture<'_, Result<Secret, TokenError>> {
         Box::pin(async {
             let mut last = self.last.lock().await;
             if let Some((_, token)) = last.as_ref().filter(|(at, _)| at.elapsed() < REUSE) {
                 return Ok(token.clone());
             }
 
-            let token = self.request().await.map_err(|why| format!("no token from the OAuth endpoint: {why}"))?;
+            let token = self.request().await?;
             *last = Some((Instant::now(), token.clone()));
             Ok(token)
         })
+    }
+}
+
+fn unavailable(why: &str) -> TokenError {
+    TokenError::Unavailable(format!("{NO_TOKEN}: {why}"))
+}
+
+fn status_error(status: StatusCode) -> TokenError {
+    match status {
+        StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => TokenError::Denied(format!(
+            "{NO_TOKEN}: it returned {status}; check the client id, the secret and the scope"
+        )),
+        _ => unavailable(&format!("it returned {status}")),
     }
 }
