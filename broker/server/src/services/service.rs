@@ -16,7 +16,8 @@ pub trait Service: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Runs once the broker serves Kafka clients. A service stops with the tasks that it adds to [`Context::tasks`].
+    /// Runs once the broker serves Kafka clients.
+    /// It also defines the stop: the set of [`Context::tasks`] that a task joins decides when and how that task ends.
     fn start(&mut self, cx: &mut Context<'_>) -> Result<(), StartError>;
 
     fn health(&self) -> Health;
