@@ -77,15 +77,21 @@ pub fn scan_rows(
     rows.status().map_err(|e| failed(&e))
 }
 
-/// Whether an operation failed for lack of space. The `rocksdb` crate exposes the errno only as text.
-fn is_no_space(error: &rocksdb::Error) -> bool {
+/// Decodes the errno, which the `rocksdb` crate exposes only as text.
+fn io_kind(error: &rocksdb::Error) -> io::ErrorKind {
     let text = error.as_ref();
-    text.contains("No space left") || text.contains("NoSpace") || text.contains("Disk quota exceeded")
+    if text.contains("No space left") || text.contains("NoSpace") || text.contains("Disk quota exceeded") {
+        io::ErrorKind::StorageFull
+    } else if text.contains("No such file or directory") {
+        io::ErrorKind::NotFound
+    } else {
+        io::ErrorKind::Other
+    }
 }
 
 pub fn write_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
     let path = path.display().to_string();
-    if is_no_space(error) {
+    if io_kind(error) == io::ErrorKind::StorageFull {
         StoreError::Full { path, free: 0, needed: 0 }
     } else {
         StoreError::Poisoned { path, what: error.to_string() }
@@ -97,11 +103,10 @@ pub fn read_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
 }
 
 pub fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
-    // As in `is_no_space`, only the text has the errno.
-    if error.kind() == ErrorKind::Corruption || error.as_ref().contains("No such file or directory") {
+    if error.kind() == ErrorKind::Corruption || io_kind(error) == io::ErrorKind::NotFound {
         return corrupt(path, format!("RocksDB is damaged: {error}"));
     }
-    let what = if is_no_space(error) {
+    let what = if io_kind(error) == io::ErrorKind::StorageFull {
         "no space left to open the database; free some space, or choose another directory".to_owned()
     } else {
         format!("cannot open the database: {error}")
