@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api;
+mod compat;
 mod error;
 mod memory;
 pub mod rocks;

@@ -14,16 +14,16 @@ type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
 /// A [`Kv`] in memory. Clones share the rows, so a clone taken before a crash serves as the disk afterwards.
 #[derive(Clone, Default)]
 pub struct MemoryKv {
-    inner: Arc<Mutex<Inner>>,
+    pub(crate) inner: Arc<Mutex<Inner>>,
 }
 
 #[derive(Default)]
-struct Inner {
+pub(crate) struct Inner {
     live: Rows,
     durable: Rows,
     /// Batches in `live` that a crash discards, oldest first.
     unsynced: Vec<KvBatch>,
-    failing: bool,
+    pub failing: bool,
 }
 
 impl MemoryKv {
@@ -43,12 +43,6 @@ impl MemoryKv {
             apply(&mut inner.durable, batch);
         }
         inner.live = inner.durable.clone();
-    }
-
-    /// While `failing`, every write returns [`StoreError::Poisoned`].
-    #[doc(hidden)]
-    pub fn fail_writes(&self, failing: bool) {
-        self.inner.lock().failing = failing;
     }
 }
 

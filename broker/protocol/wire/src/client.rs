@@ -52,13 +52,13 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 
 /// A connection to one broker.
 pub struct Client {
-    stream: Box<dyn Transport>,
+    pub(crate) stream: Box<dyn Transport>,
     client_id: StrBytes,
     correlation_id: i32,
-    timeout: Duration,
+    pub(crate) timeout: Duration,
     versions: BTreeMap<i16, (i16, i16)>,
     /// Requests whose responses have not been read completely.
-    in_flight: usize,
+    pub(crate) in_flight: usize,
 }
 
 impl std::fmt::Debug for Client {
@@ -92,30 +92,9 @@ impl Client {
         }
     }
 
-    /// The underlying stream, for SASL authentication. Use it only between requests.
-    #[doc(hidden)]
-    pub fn stream_mut(&mut self) -> &mut (dyn Transport + 'static) {
-        &mut *self.stream
-    }
-
-    /// Whether a response is outstanding, as after a cancelled call. The next request would read the wrong response, so
-    /// the connection must be discarded.
-    #[doc(hidden)]
-    pub fn is_abandoned(&self) -> bool {
-        self.in_flight > 0
-    }
-
     #[must_use]
     pub fn with_client_id(mut self, client_id: &str) -> Self {
         self.client_id = StrBytes::from_string(client_id.to_owned());
-        self
-    }
-
-    /// Sets the timeout for each write and each response.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn with_timeout(mut self, timeout: Duration) -> Self {
-        self.timeout = timeout;
         self
     }
 
