@@ -2,11 +2,13 @@
 
 use anyhow::Result;
 use millrace_tests::cluster::Plan;
+use millrace_tests::cluster::failover::lead;
 use millrace_tests::harness::{Dir, Peer};
+use serde_json::{Value, json};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, label, set_on, single_node, start,
-    start_with, url, wait_erased, wait_swept, write,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, confirm, delete_records, files, label, set_on, single_node,
+    start, start_with, url, wait_erased, wait_swept, write,
 };
 use millrace_tests::cluster::tiering::LATEST_TIERED;
 
@@ -62,4 +64,26 @@ fn snapshots_and_sweeps_continue_while_the_first_broker_cannot_use_the_bucket() 
     wait_swept(&mut cluster, &bucket)?;
     assert!(files(wrong.path()).is_empty());
     check(&cluster, TOPIC, 0..100)
+}
+
+#[test]
+fn a_broker_that_cannot_upload_does_not_hold_back_the_restore_point() -> Result<()> {
+    let wrong = Dir::temp()?;
+    let plan = Plan::split(Peer::Millrace, 2, 1);
+    let (bucket, mut cluster) = start_with(plan, &[("remote.log.erasure.deadline.ms", "86400000")])?;
+    cluster.create_topic(TOPIC, 1, 2, &COPIED)?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+    set_on(&mut cluster, 1, "rsm.config.url", &url(&wrong))?;
+    cluster.restart(1)?;
+
+    cluster.create_topic("stuck", 1, 2, &COPIED)?;
+    lead(&mut cluster, "stuck", 1)?;
+    write(&cluster, "stuck", 0..1)?;
+    write(&cluster, TOPIC, 100..200)?;
+    let restore = ["backup", "restore", &url(&bucket), wrong.path().to_str().unwrap(), "--dry-run", "-o", "json"];
+    cluster.wait("a whole snapshot that lacks only that broker's records", TIMEOUT, |cluster| {
+        let report = serde_json::from_str::<Value>(&confirm(cluster, &restore)?)?["bucket"].take();
+        Ok((report["partial"] == false && report["incomplete_partitions"] == json!(["stuck-0"])).then_some(()))
+    })
 }

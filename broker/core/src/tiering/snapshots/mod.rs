@@ -14,7 +14,7 @@ use millrace_tiering::cut::{self, Cut};
 use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use self::positions::{Coordinator, CutError, Positions};
+use self::positions::{Coordinator, CutError, Positions, has_transactions};
 use self::write::{Written, write};
 use super::context::Context;
 
@@ -22,6 +22,7 @@ use super::context::Context;
 const CHECKS_PER_INTERVAL: u32 = 50;
 /// A cut waits for the longest transaction, and for this many upload intervals.
 const EXTRA_INTERVALS: u32 = 4;
+const MIN_WAIT: Duration = Duration::from_secs(10);
 /// An operator is warned once the snapshots have been partial for this long.
 const PARTIAL_WARNING: Duration = Duration::from_secs(300);
 /// How long a stopping broker waits for its last snapshot, and between its attempts.
@@ -66,6 +67,8 @@ struct Task {
     lease: lease::Timer,
     /// The first partial snapshot after the last whole one.
     partial_since: Option<Instant>,
+    /// The last cut gave up on an upload.
+    has_backlog: bool,
 }
 
 impl Task {
@@ -75,6 +78,7 @@ impl Task {
             cx,
             lease: lease::Timer::default(),
             partial_since: None,
+            has_backlog: false,
         }
     }
 
@@ -149,8 +153,7 @@ impl Task {
     async fn complete(&mut self, mut cut: Cut, time_ms: i64) -> Result<(), TieringError> {
         let cx = self.cx.clone();
         let interval = cx.upload_interval();
-        let transaction_ms = cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
-        let deadline = Instant::now() + Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS;
+        let deadline = Instant::now() + self.longest_wait(cut.image());
         let mut partial_due = Instant::now() + interval * 3 / 2;
         let mut seen = cut.image().index;
 
@@ -173,9 +176,23 @@ impl Task {
             }
         }
 
+        self.has_backlog = cut.awaited().is_some();
         let written = cx.run(async move |cx| write(cx, cut.image(), cut.restorable(time_ms), time_ms).await).await?;
         self.report(written, "a partition of __transaction_state has no leader, or its upload is behind");
         Ok(())
+    }
+
+    /// Without transactions to tear, a partition whose upload is behind must not hold back the others.
+    fn longest_wait(&self, image: &Image) -> Duration {
+        let interval = self.cx.upload_interval();
+        if has_transactions(image) {
+            let transaction_ms = self.cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
+            Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS
+        } else if self.has_backlog {
+            interval * 3 / 2
+        } else {
+            MIN_WAIT.max(interval * EXTRA_INTERVALS)
+        }
     }
 
     /// `why` there is no whole snapshot.

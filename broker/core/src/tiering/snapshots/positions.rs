@@ -213,6 +213,6 @@ fn live_brokers(image: &Image) -> Vec<NodeId> {
 }
 
 /// Whether a restore could tear a transaction.
-fn has_transactions(image: &Image) -> bool {
+pub fn has_transactions(image: &Image) -> bool {
     image.tiering().has_topics() && image.topic(TRANSACTION_STATE).is_some()
 }
