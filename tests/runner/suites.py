@@ -25,6 +25,9 @@ PREREQUISITES = {
 }
 # These load AWS libraries, which must not reach anything but loopback.
 AWS_CLIENTS = ("readme", "secured")
+# The conformance run takes 8 s without a response for silence, so no other suite may starve its brokers. The parallel
+# tests of kgo would starve the other suites.
+ALONE = ("conformance", "kgo")
 ON_CLUSTER = ("tools", "python", "rskafka", "kafkajs", "kafka_go", "kcat")
 # Longest first. Several of rdkafka's tests assume a single broker.
 QUICK = ["kgo --cluster", "conformance", "readme", "secured", "rdkafka", *(f"{name} --cluster" for name in ON_CLUSTER)]
@@ -75,10 +78,9 @@ def run_suites(runs: list[str]) -> list[Result]:
     def run_suite(arguments: list[str]) -> list[Result]:
         return rows(" ".join(arguments), [*namespace, PROGRAM, "--rows", *arguments], category(arguments[0]))
 
-    # The conformance run takes 8 s without a response for silence, so no other suite may starve its brokers.
-    if ["conformance"] in ready:
-        ready.remove(["conformance"])
-        results += run_suite(["conformance"])
+    for arguments in [arguments for arguments in ready if arguments[0] in ALONE]:
+        ready.remove(arguments)
+        results += run_suite(arguments)
     # Not a `with` block: on an interrupt it would wait for the running suites.
     pool = ThreadPoolExecutor(CONCURRENT_RUNS)
     return results + [result for suite in pool.map(run_suite, ready) for result in suite]

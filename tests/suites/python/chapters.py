@@ -39,7 +39,9 @@ def main():
         with tempfile.TemporaryDirectory() as folder:
             try:
                 wrong = run(example(Path(sys.argv[1]), heading), before, folder)
-            except (subprocess.TimeoutExpired, KeyError) as error:
+            except subprocess.TimeoutExpired as error:
+                wrong = f"{error.stdout!r} and no end within {LIMIT_SECONDS} s"
+            except KeyError as error:
                 wrong = repr(error)
         name = re.sub(r"\W+", "_", heading.lower()).strip("_")
         print(f"readme.{name}", "fail" if wrong else "pass", " ".join(wrong.split())[-400:], sep="\t", flush=True)
