@@ -59,6 +59,9 @@ impl Render for TakenOver {
         for line in self.losses() {
             page.line(line);
         }
+        if self.dry_run && !self.missing_records.is_empty() {
+            return page.line("the bucket would be taken over only with --accept-loss");
+        }
         page.line(if self.dry_run { "the bucket would be taken over" } else { "the bucket is taken over" });
     }
 

@@ -8,8 +8,8 @@ use millrace_tests::cluster::failover::lead;
 use millrace_tests::harness::Peer;
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start, wait_logged,
-    write,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start,
+    start_with, wait_logged, write,
 };
 
 #[test]
@@ -64,4 +64,18 @@ fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Resul
     delete_records(&cluster, TOPIC, 100)?;
     cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
     check(&cluster, TOPIC, 100..200)
+}
+
+#[test]
+fn an_emptied_bucket_is_noticed_before_the_next_sweep() -> Result<()> {
+    let (bucket, mut cluster) = start_with(single_node(), &[("remote.log.erasure.deadline.ms", "86400000")])?;
+    cluster.create_topic(TOPIC, 1, 1, &COPIED)?;
+    write(&cluster, TOPIC, 0..50)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    fs::remove_dir_all(bucket.path().join("data"))?;
+    wait_logged(&mut cluster, "the damage begins at offset 0 and ends before 50")?;
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 0..50)
 }

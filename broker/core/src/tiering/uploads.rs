@@ -103,6 +103,7 @@ async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
 
     let Some(generation) = state.ownership.check(cx).await? else { return Ok(Next::AfterClaim) };
     cx.broker.replicas.resume_uploads();
+    damage::probe(cx).await?;
 
     let mut settings = cx.settings();
     settings.round_bytes = state.budget.bytes(&settings, cx.broker.config.current().tiering.upload_rate);

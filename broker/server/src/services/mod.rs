@@ -157,7 +157,7 @@ mod tests {
 
             // The authorizer has its own rule for the registry's topic, and a subject is only a name in ACLs.
             let is_registry = matches!(topic, SCHEMAS | SUBJECT_PREFIX);
-            assert!(is_registry || millrace_security::acl::is_protected_topic(topic), "cluster ACLs cover {topic}");
+            assert!(is_registry || millrace_security::is_protected_topic(topic), "cluster ACLs cover {topic}");
         }
     }
 

@@ -2,6 +2,7 @@
 
 use millrace_log::LogError;
 use millrace_metadata::ApiError;
+use millrace_metadata::tiering::Damage;
 use millrace_records::DecodeError;
 use millrace_replica::{FollowError, RemoteError};
 use millrace_store::StoreError;
@@ -20,6 +21,8 @@ pub enum TieringError {
     Missing(String),
     #[error("the object {0} is damaged; restore it from the bucket's versions, or delete the records")]
     Damaged(String),
+    #[error("the damage begins at offset {} and ends before {}: {cause}", .damage.start, .damage.end)]
+    Unreadable { damage: Damage, cause: Box<TieringError> },
     #[error(
         "the bucket lacks this cluster's claim; give all brokers the same rsm.config.url, and share a directory between them; if only the claim is lost, run `millrace backup take-over`"
     )]
@@ -32,7 +35,7 @@ pub enum TieringError {
         "the bucket belongs to another cluster, with the id {0}; choose another prefix in rsm.config.url, or run `millrace backup restore`"
     )]
     Foreign(String),
-    #[error("another cluster was restored from the bucket and owns it now; this one no longer uploads or deletes")]
+    #[error("another cluster was restored from the bucket or took it over; this one no longer uploads or deletes")]
     Superseded,
     #[error(
         "this cluster is a copy or was rolled back, and only reads the bucket until you run `millrace backup take-over`"
@@ -98,7 +101,9 @@ impl TieringError {
 
     pub fn cause(&self) -> Option<Cause> {
         match self {
-            TieringError::Missing(_) | TieringError::Damaged(_) => Some(Cause::Damage),
+            TieringError::Missing(_) | TieringError::Damaged(_) | TieringError::Unreadable { .. } => {
+                Some(Cause::Damage)
+            }
             TieringError::Unclaimed | TieringError::BucketBehind => Some(Cause::Unclaimed),
             TieringError::Foreign(_) => Some(Cause::Foreign),
             TieringError::Superseded => Some(Cause::Superseded),

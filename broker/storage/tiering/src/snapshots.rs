@@ -110,6 +110,7 @@ pub async fn write(
 
 /// Deletes the snapshots that are older than [`Settings::period_ms`], and thins out the others. `newest` is the one
 /// that the caller has just written; it and all later ones stay, and within the period so does the newest whole one.
+/// A former owner's last ones age from its successor's first. No sweep runs meanwhile, so a takeover can be undone.
 pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings) -> Result<(), TieringError> {
     let mut older = list(bucket).await?;
     older.retain(|id| *id < newest);
@@ -117,9 +118,20 @@ pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings
     let last_whole = older.iter().rposition(|id| !id.is_partial);
     let slot_ms = (settings.period_ms() / SLOTS).max(1);
 
+    let mut handed_over = BTreeSet::new();
+    let mut successor = newest;
+    for ids in older.chunk_by(|a, b| a.incarnation == b.incarnation).rev() {
+        if ids[0].incarnation < successor.incarnation
+            && !settings.has_elapsed(settings.period_ms(), successor.time_ms, newest.time_ms)
+        {
+            handed_over.extend(ids.iter().rfind(|id| !id.is_partial).into_iter().chain(ids.last()).copied());
+        }
+        successor = ids[0];
+    }
+
     let mut slots = BTreeSet::new();
     let mut expired = Vec::new();
-    for (place, id) in older.into_iter().enumerate() {
+    for (place, id) in older.into_iter().enumerate().filter(|(_, id)| !handed_over.contains(id)) {
         let is_selected = slots.insert((id.incarnation, id.is_partial, id.time_ms / slot_ms))
             || place >= recent_start
             || Some(place) == last_whole;
@@ -147,6 +159,22 @@ mod tests {
 
         expire(bucket, id, &Settings::new(0)).await.unwrap();
         id
+    }
+
+    #[tokio::test]
+    async fn the_last_snapshot_of_a_former_owner_stays_for_a_period_after_the_takeover() {
+        let bucket = MemoryBucket::default();
+        let settings = Settings::new(0);
+        add(&bucket, 1, 1, false).await;
+        let last = add(&bucket, 2, 2, false).await;
+
+        let generation = Generation { incarnation: 1, number: 1 };
+        let snapshot = Snapshot { generation, is_partial: false, roots: Vec::new(), body: Bytes::new() };
+        for step in 0..=20 {
+            let time_ms = settings.period_ms() * (100 + step) / 20;
+            expire(&bucket, write(&bucket, &snapshot, 1, time_ms).await.unwrap(), &settings).await.unwrap();
+            assert_eq!(list(&bucket).await.unwrap()[0] == last, step < 20, "{step}");
+        }
     }
 
     #[tokio::test]

@@ -56,7 +56,9 @@ pub async fn write_last(cx: Context) {
     let why = match timeout(STOP_TIMEOUT, task.last_snapshot(stop_ms)).await {
         Ok(Ok(())) => return tracing::info!("the bucket has a snapshot from this stop"),
         Ok(Err(error)) => error.to_string(),
-        Err(_) => "a broker or the controller is down, a transaction is open, or an upload is behind".to_owned(),
+        Err(_) => {
+            "a broker or the controller is down, a transaction is open, or an upload is behind or fails".to_owned()
+        }
     };
     tracing::info!(why, "stopping without a last snapshot in the bucket");
 }

@@ -56,9 +56,9 @@ const REMEDIES: [(&str, Severity, &str); 13] = [
         "damage",
         Severity::Problem,
         "Its records cannot be read, and uploads may have stopped; `millrace topic describe TOPIC -o wide` shows each \
-         partition's error. Restore the object, or give up the evicted records with `millrace topic trim --before` the \
-         LOCAL BEGIN shown there. A compacted topic needs cleanup.policy=compact,delete for that. Check that no \
-         lifecycle rule deletes objects.",
+         partition's error. Restore the object, or give up records with `millrace topic trim --before` the end of the \
+         damage or the LOCAL BEGIN shown there, whichever is lower. A compacted topic needs \
+         cleanup.policy=compact,delete for that. Check that no lifecycle rule deletes objects.",
     ),
     (
         "upload",

@@ -41,6 +41,21 @@ pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringEr
     Ok(losses)
 }
 
+/// Reads the oldest root, and audits the bucket if that is lost. Rounds extend cached roots, so only the next sweep would
+/// notice an emptied bucket.
+pub async fn probe(host: &impl Host) -> Result<(), TieringError> {
+    let image = host.image();
+    let intact = image.tiering().heads().filter(|(key, _)| image.tiering().damage(**key).is_none());
+
+    if let Some(root) = intact.filter_map(|(_, head)| head.root).min()
+        && host.has_leases()
+        && let Err(TieringError::Missing(_)) = host.objects().read(root, Some).await
+    {
+        report(host, &audit(host.objects(), &host.image()).await?).await?;
+    }
+    Ok(())
+}
+
 /// An entry that stands for a whole manifest.
 pub(super) fn root_entry(location: Location, start: i64, end: i64) -> Entry {
     Entry { level: u8::MAX, location, start, end, ..Entry::default() }

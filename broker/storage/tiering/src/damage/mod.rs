@@ -3,5 +3,5 @@
 mod locate;
 mod verify;
 
-pub use locate::{Losses, audit, describe, report, report_failed_reads};
+pub use locate::{Losses, audit, describe, probe, report, report_failed_reads};
 pub use verify::Verifier;

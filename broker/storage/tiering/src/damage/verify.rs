@@ -78,7 +78,8 @@ impl Verifier {
                 status.clear(Activity::Verification(key));
                 continue;
             };
-            status.fail(Activity::Verification(key), &remaining.error, host.now_ms());
+            let error = TieringError::Unreadable { damage: remaining.damage, cause: Box::new(remaining.error) };
+            status.fail(Activity::Verification(key), &error, host.now_ms());
             match remaining.repair {
                 Some(offsets) => uploader.request_repair(key, offsets),
                 None => _ = self.unrepairable.insert(key, (remaining.damage, head.start, host.now_ms())),
