@@ -121,7 +121,7 @@ fn a_partition_whose_index_is_lost_is_listed_and_waits_for_it() -> Result<()> {
 
     let (mut new, report) = bucket.restore(&bucket.plan(1), &[])?;
     assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
-assert_eq!(report["missing_records"], json!(["orders-0 between offsets 0 and 0"]));
+    assert_eq!(report["missing_records"], json!(["orders-0 between offsets 0 and 0"]));
     fs::rename(bucket.scratch("kept"), data)?;
     check_owns_bucket(&mut new)
 }
@@ -149,12 +149,12 @@ fn a_directory_backup_takes_over_the_bucket_only_on_a_confirmed_command() -> Res
     let data = cluster.spec(1).data_dir().display().to_string();
     assert!(succeed(&cluster, &["backup", "restore", &backup, &data])?.contains(note));
     cluster.start_node(1)?;
-wait_for_log(&mut cluster, "only reads the bucket")?;
-let (code, _, prompt) = run(&["--bootstrap-server", &cluster.bootstrap(), "backup", "take-over"])?;
-assert!(code == 2 && prompt.contains("all records that it has evicted"), "{code} {prompt}");
+    wait_for_log(&mut cluster, "only reads the bucket")?;
+    let (code, _, prompt) = run(&["--bootstrap-server", &cluster.bootstrap(), "backup", "take-over"])?;
+    assert!(code == 2 && prompt.contains("all records that it has evicted"), "{code} {prompt}");
 
-assert!(succeed(&cluster, &["backup", "take-over", "--yes"])?.contains("is taken over"));
-check_owns_bucket(&mut cluster)?;
+    assert!(succeed(&cluster, &["backup", "take-over", "--yes"])?.contains("is taken over"));
+    check_owns_bucket(&mut cluster)?;
     assert_eq!(bucket.list("claims"), ["00000000", "00000001"]);
     Ok(())
 }
@@ -182,9 +182,10 @@ fn a_directory_backup_whose_objects_were_swept_leaves_the_bucket_restorable() ->
     cluster.start_node(1)?;
     cluster.wait("doctor to name the cause", TIMEOUT, |cluster| {
         let (_, report, _) = run(&["--bootstrap-server", &cluster.bootstrap(), "doctor", "-o", "json"])?;
-        Ok(report.contains("millrace backup take-over").then_some(())) })?;
-let refusal = succeed(&cluster, &["backup", "take-over", "--yes"]).unwrap_err().to_string();
-assert!(refusal.contains("too old for the bucket"), "{refusal}");
+        Ok(report.contains("millrace backup take-over").then_some(()))
+    })?;
+    let refusal = succeed(&cluster, &["backup", "take-over", "--yes"]).unwrap_err().to_string();
+    assert!(refusal.contains("too old for the bucket"), "{refusal}");
     assert_eq!((bucket.list("claims").len(), bucket.list("snapshots")), (1, snapshots));
 
     destroy(&mut cluster)?;
