@@ -100,7 +100,7 @@ fn play(world: &mut World) -> Result<(), Violation> {
     original.check_epochs(world.controller.image())?;
 
     world.write_after_restore()?;
-    recover(world, |world| world.all_uploaded())?;
+    recover(world, |world| world.uploaded_after_restore())?;
     if let Some(uploads) = &world.uploads {
         world.stats.tiering = uploads.bucket.state().stats;
     }

@@ -167,6 +167,12 @@ impl World {
         Ok(())
     }
 
+    /// The backup may be from a time with `remote.log.copy.disable`, which no later event resets.
+    pub fn uploaded_after_restore(&self) -> Result<(), Violation> {
+        let is_disabled = self.leaders().iter().any(|(_, leader)| leader.log().config().remote.is_copy_disabled);
+        if is_disabled { Ok(()) } else { self.all_uploaded() }
+    }
+
     /// Lets the erasure deadline pass in a recovered cluster.
     pub fn check_erasure(&mut self) -> Result<(), Violation> {
         let (Some(uploads), Some(plan)) = (&self.uploads, self.plan.tiering) else { return Ok(()) };
