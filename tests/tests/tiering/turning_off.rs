@@ -7,6 +7,7 @@ use millrace_tests::cluster::failover::lead;
 use millrace_tests::cluster::tiering::EARLIEST;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Dir, Peer};
+use millrace_wire::extensions::TieringCutRequest;
 
 use super::fixture::{COPIED, TIMEOUT, TOPIC, check, configure, start, write};
 
@@ -58,10 +59,22 @@ fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Resu
 #[test]
 fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> {
     let (_bucket, mut cluster) = uploaded()?;
-    // The leader has one round at its start, and no further one.
+    cluster.create_topic("clock", 1, 2, &COPIED)?;
+    write(&cluster, "clock", 0..1)?;
+    cluster.wait_uploaded("clock", 0, TIMEOUT)?;
+
+    // The leader has no scheduled round after its start.
     let spec = cluster.spec(1).clone().set("remote.log.manager.task.interval.ms", "3600000");
     *cluster.spec_mut(1)? = spec.set("remote.log.erasure.deadline.ms", "360000000");
-    cluster.restart(1)?;
+    cluster.stop(1)?;
+    configure(&cluster, &["set", "topic", "clock", "local.retention.ms=1"])?;
+    cluster.start_node(1)?;
+    cluster.wait("the leader's eviction", TIMEOUT, |cluster| {
+        cluster
+            .connect(1)?
+            .request(0, &TieringCutRequest { id: TieringCutRequest::UPLOAD_NOW, ..Default::default() })?;
+        Ok((cluster.connect(1)?.log_bytes("clock")? == 0).then_some(()))
+    })?;
     lead(&mut cluster, TOPIC, 1)?;
 
     configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
