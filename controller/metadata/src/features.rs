@@ -39,7 +39,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: BUCKET_LEASES, default: BUCKET_LEASES },
+    Feature { name: MILLRACE_VERSION, min: 0, max: LOCAL_STARTS, default: LOCAL_STARTS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -140,6 +140,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         Record::ReplicaLogs { .. } => Some((MILLRACE_VERSION, LOG_REPORTS)),
         Record::BucketClaim(_) | Record::RemoteHead { .. } => Some((MILLRACE_VERSION, TIERED_STORAGE)),
         Record::BucketLease(_) | Record::BucketDamage { .. } => Some((MILLRACE_VERSION, BUCKET_LEASES)),
+        Record::LocalStarts { .. } | Record::DisableTiering { .. } => Some((MILLRACE_VERSION, LOCAL_STARTS)),
         Record::Link(_) | Record::RemoveLink { .. } | Record::TopicCopy { .. } => Some((MILLRACE_VERSION, LINKS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
         Record::PartitionChange { delta, .. } if has_nodes(&delta.elr) || has_nodes(&delta.last_known_elr) => {

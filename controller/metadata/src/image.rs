@@ -9,7 +9,6 @@ use rpds::{QueueSync, RedBlackTreeMapSync};
 
 use crate::acl_set::AclSet;
 pub use crate::config::ConfigMap;
-use crate::config::parse_bool;
 use crate::delegation_token::DelegationTokens;
 use crate::document::{Document, Documents, LEASE_TABLES_KEY, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
@@ -27,7 +26,7 @@ use crate::record::{
 };
 use crate::replica_logs::ReplicaLogs;
 use crate::scram::ScramUsers;
-use crate::tiering::{REMOTE_STORAGE_ENABLE, RemoteHead, Tiering};
+use crate::tiering::{RemoteHead, Tiering, enables_tiering};
 use crate::tracked_map::TrackedMap;
 
 /// A registered broker.
@@ -343,9 +342,11 @@ impl Image {
         self.topics().filter_map(move |topic| Some((topic, topic.copy.as_ref().filter(|copy| copy.link == link)?)))
     }
 
-    /// Whether the topic has `remote.storage.enable`.
+    /// Whether the topic has `remote.storage.enable`, or [still needs the bucket](Tiering::is_disabling).
     pub fn is_tiered(&self, topic: &str) -> bool {
-        self.tiering.has_topics() && enables_tiering(self.topic_config(topic))
+        self.tiering.has_topics()
+            && (self.topic_config(topic).is_some_and(|values| enables_tiering(values))
+                || self.topic_id(topic).is_some_and(|id| self.tiering.is_disabling(&id)))
     }
 
     /// Whether the topic is tiered, or has state that a restore of the tiered ones needs.
@@ -436,6 +437,8 @@ impl Image {
             Record::BucketClaim(claim) => self.tiering.set_claim(**claim),
             Record::BucketLease(lease) => self.tiering.lease = Some(**lease),
             Record::BucketDamage { topic, index, damage } => self.tiering.set_damage((*topic, *index), *damage),
+            Record::LocalStarts { topic, index, starts } => self.tiering.set_local_starts((*topic, *index), starts),
+            Record::DisableTiering { topic, is_pending } => self.set_disabling(*topic, *is_pending),
             Record::RemoteHead { topic, index, head } => self.set_remote_head((*topic, *index), head.as_deref()),
             Record::Link(link) => {
                 Arc::make_mut(&mut self.links).insert(link.name.clone(), Arc::new((**link).clone()));
@@ -537,6 +540,7 @@ impl Image {
                 self.replica_logs.remove_mut(&(*id, index));
             }
             self.tiering.remove_heads(*id);
+            self.tiering.end_disabling(id);
             if self.is_tiered(&topic.name) {
                 self.tiering.remove_topic();
             }
@@ -575,14 +579,16 @@ impl Image {
             self.group_config_count -= usize::from(self.configs.contains_key(resource));
         }
 
-        let was_tiered = enables_tiering(self.configs.get(resource));
+        let was_tiered = self.configs.get(resource).is_some_and(|values| enables_tiering(values));
         if map.is_empty() {
             self.configs.remove(resource);
         } else {
             self.configs.insert(resource.clone(), Arc::new(map));
         }
 
-        if resource.kind == ResourceKind::Topic && was_tiered != enables_tiering(self.configs.get(resource)) {
+        if resource.kind == ResourceKind::Topic
+            && was_tiered != self.configs.get(resource).is_some_and(|values| enables_tiering(values))
+        {
             self.switch_tiering(&resource.name, !was_tiered);
         }
     }
@@ -594,14 +600,22 @@ impl Image {
         }
 
         self.tiering.remove_topic();
-        if let Some(id) = self.topic_id(topic).filter(|_| !is_service_state(topic)) {
+        if let Some(id) = self.topic_id(topic).filter(|_| !self.is_uploaded(topic)) {
             self.tiering.remove_heads(id);
         }
     }
-}
 
-fn enables_tiering(config: Option<&Arc<ConfigMap>>) -> bool {
-    config.and_then(|values| parse_bool(values.get(REMOTE_STORAGE_ENABLE)?)) == Some(true)
+    fn set_disabling(&mut self, id: TopicId, is_pending: bool) {
+        let Some(topic) = self.topics.get(&id).cloned() else { return };
+        if is_pending {
+            return self.tiering.begin_disabling(id);
+        }
+
+        self.tiering.end_disabling(&id);
+        if !self.is_uploaded(&topic.name) {
+            self.tiering.remove_heads(id);
+        }
+    }
 }
 
 /// Adds (`step` 1) or removes (−1) the replicas of one partition.

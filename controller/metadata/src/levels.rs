@@ -50,3 +50,7 @@ pub const ONE_HISTORY: i16 = 18;
 
 /// The [`MILLRACE_VERSION`] level at which the metadata has a lease on the bucket, and the offsets that the bucket has lost.
 pub const BUCKET_LEASES: i16 = 19;
+
+/// The [`MILLRACE_VERSION`] level at which replicas report their local start offsets, and a topic stays tiered until
+/// those are equal.
+pub const LOCAL_STARTS: i16 = 20;

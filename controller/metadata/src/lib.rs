@@ -19,6 +19,7 @@ mod image_tests;
 mod levels;
 pub mod limits;
 pub mod link;
+pub mod local_starts;
 pub mod maintenance;
 pub mod named_config;
 pub mod names;

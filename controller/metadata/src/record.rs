@@ -9,6 +9,7 @@ use crate::document::Document;
 use crate::enums::numbered;
 use crate::ids::{DirId, IncarnationId, NodeId, TokenId, TopicId};
 use crate::link::{Link, TopicCopy};
+use crate::local_starts::LocalStarts;
 use crate::named_config::{Applied, NewRevision, RevisionReport};
 pub use crate::nodes::Nodes;
 use crate::operation::{Operation, ReplicaLocation};
@@ -233,6 +234,17 @@ pub enum Record {
         topic: TopicId,
         index: i32,
         damage: Option<Damage>,
+    },
+    /// Replaces the reports about a partition that has a head.
+    LocalStarts {
+        topic: TopicId,
+        index: i32,
+        starts: Box<LocalStarts>,
+    },
+    /// While `is_pending`, the topic stays tiered whatever its settings are.
+    DisableTiering {
+        topic: TopicId,
+        is_pending: bool,
     },
     /// Creates or replaces a link.
     Link(Box<Link>),

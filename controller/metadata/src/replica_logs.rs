@@ -289,4 +289,6 @@ pub enum LogStatus {
     Trimmed { start: i64 },
     /// See [`CleanerProgress`].
     Cleaned { clean_end: i64, is_waiting: bool },
+    /// See [`crate::local_starts::LocalStart`].
+    LocalStart { partition_epoch: i32, offset: i64, retained_offset: i64 },
 }

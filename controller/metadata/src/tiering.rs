@@ -1,11 +1,14 @@
 //! What the metadata knows of the bucket: which cluster owns it, and one head for each uploaded partition. The bucket
 //! holds the rest; see `broker/storage/tiering/README.md`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rpds::RedBlackTreeMapSync;
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
+use crate::config::parse_bool;
 use crate::ids::{NodeId, TopicId};
+use crate::local_starts::LocalStarts;
 use crate::tracked_map::TrackedMap;
 
 /// The topic setting that uploads a topic.
@@ -13,6 +16,11 @@ pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
 
 /// The [`RemoteHead::version`] that an update expects of a partition without a head.
 pub const NO_HEAD: u64 = 0;
+
+/// Whether the settings of a topic have [`REMOTE_STORAGE_ENABLE`].
+pub fn enables_tiering(settings: &BTreeMap<String, String>) -> bool {
+    settings.get(REMOTE_STORAGE_ENABLE).and_then(|value| parse_bool(value)) == Some(true)
+}
 
 /// A period in which objects are written. Generations are ordered by age.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -258,6 +266,8 @@ pub struct Tiering {
     pub(crate) claim: Option<BucketClaim>,
     pub(crate) lease: Option<BucketLease>,
     damage: RedBlackTreeMapSync<(TopicId, i32), Damage>,
+    local_starts: RedBlackTreeMapSync<(TopicId, i32), LocalStarts>,
+    disabling: RedBlackTreeSetSync<TopicId>,
     pub(crate) heads: TrackedMap<(TopicId, i32), Arc<RemoteHead>>,
     /// The number of topics with [`REMOTE_STORAGE_ENABLE`].
     pub(crate) topic_count: usize,
@@ -296,7 +306,42 @@ impl Tiering {
     }
 
     pub fn has_topics(&self) -> bool {
-        self.topic_count > 0
+        self.topic_count > 0 || !self.disabling.is_empty()
+    }
+
+    /// Whether the topic's settings have turned tiering off, and it waits for its replicas to have the same records.
+    pub fn is_disabling(&self, topic: &TopicId) -> bool {
+        self.disabling.contains(topic)
+    }
+
+    pub fn disabling(&self) -> impl Iterator<Item = &TopicId> {
+        self.disabling.iter()
+    }
+
+    pub fn local_starts(&self, key: (TopicId, i32)) -> &LocalStarts {
+        self.local_starts.get(&key).unwrap_or(LocalStarts::NONE)
+    }
+
+    pub fn all_local_starts(&self) -> impl Iterator<Item = (&(TopicId, i32), &LocalStarts)> {
+        self.local_starts.iter()
+    }
+
+    /// Whether tiering is being disabled, and `node` has reported that it lacks records which `other` keeps.
+    pub fn lacks_records_of(&self, key: (TopicId, i32), node: NodeId, other: NodeId) -> bool {
+        let starts = self.local_starts(key);
+        let Some((own, others)) = starts.of(node).zip(starts.of(other)) else { return false };
+
+        if starts.final_start.is_some() {
+            self.missing_history(key, node) > self.missing_history(key, other)
+        } else {
+            self.is_disabling(&key.0) && own.offset > others.retained_offset.max(others.offset)
+        }
+    }
+
+    /// The number of offsets that the replica has reported to have only in the bucket.
+    pub fn missing_history(&self, key: (TopicId, i32), node: NodeId) -> i64 {
+        let Some(start) = self.local_starts(key).of(node) else { return 0 };
+        self.head(key).map_or(0, |head| start.offset.saturating_sub(head.start).max(0))
     }
 
     /// The partitions whose heads differ from those in `old`.
@@ -319,8 +364,27 @@ impl Tiering {
         }
     }
 
+    pub(crate) fn set_local_starts(&mut self, key: (TopicId, i32), starts: &LocalStarts) {
+        if starts != LocalStarts::NONE && self.head(key).is_some() {
+            self.local_starts.insert_mut(key, starts.clone());
+        } else {
+            self.local_starts.remove_mut(&key);
+        }
+    }
+
+    pub(crate) fn begin_disabling(&mut self, topic: TopicId) {
+        self.disabling.insert_mut(topic);
+    }
+
+    pub(crate) fn end_disabling(&mut self, topic: &TopicId) {
+        if self.disabling.remove_mut(topic) {
+            self.clear_if_unused();
+        }
+    }
+
     pub(crate) fn remove_head(&mut self, key: (TopicId, i32)) {
         self.heads.remove(&key);
+        self.local_starts.remove_mut(&key);
         self.damage.remove_mut(&key);
     }
 
@@ -331,10 +395,16 @@ impl Tiering {
         }
     }
 
-    /// Counts a topic that is no longer tiered. Internal topics are uploaded only as long as another topic is.
+    /// Counts a topic that no longer has [`REMOTE_STORAGE_ENABLE`].
     pub(crate) fn remove_topic(&mut self) {
         self.topic_count -= 1;
-        if self.topic_count == 0 {
+        self.clear_if_unused();
+    }
+
+    /// Internal topics are uploaded only as long as another topic is.
+    fn clear_if_unused(&mut self) {
+        if !self.has_topics() {
+            self.local_starts = RedBlackTreeMapSync::default();
             self.heads = TrackedMap::default();
             self.damage = RedBlackTreeMapSync::default();
         }

@@ -85,6 +85,8 @@ oneof! {
     RemoteHead { topic, index, head } <=> RemoteHead(pb::PartitionHead { topic, index, head }),
     BucketLease(lease) <=> BucketLease(lease),
     BucketDamage { topic, index, damage } <=> BucketDamage(pb::PartitionDamage { topic, index, damage }),
+    LocalStarts { topic, index, starts } <=> LocalStarts(pb::PartitionStarts { topic, index, starts }),
+    DisableTiering { topic, is_pending } <=> DisableTiering(pb::DisableTiering { topic, is_pending }),
     Link(link) <=> Link(link),
     RemoveLink { name } <=> RemoveLink(name),
     TopicCopy { topic, copy } <=> TopicCopy(pb::CopiedTopic { topic, copy }),

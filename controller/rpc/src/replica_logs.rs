@@ -25,4 +25,6 @@ oneof! {
     Appended <=> Appended(pb::LogAppendReport {}),
     Trimmed { start } <=> Trimmed(pb::LogTrimReport { start }),
     Cleaned { clean_end, is_waiting } <=> Cleaned(pb::CleanerReport { clean_end, is_waiting }),
+    LocalStart { partition_epoch, offset, retained_offset }
+        <=> LocalStart(pb::LocalStartReport { partition_epoch, offset, retained_offset }),
 }

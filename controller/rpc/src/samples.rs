@@ -4,6 +4,7 @@ mod links;
 
 use millrace_metadata::command::{DocumentChange, Layout, NewTopic};
 use millrace_metadata::document::{Document, OpenShard};
+use millrace_metadata::local_starts::{LocalStart, LocalStarts};
 use millrace_metadata::named_config::{
     Applied, ConfigurationCommand, NewRevision, Revision, RevisionId, RevisionReport,
 };
@@ -121,7 +122,16 @@ pub fn records() -> Vec<Record> {
         },
     ];
 
-    operations.chain(others).chain(links::records()).collect()
+    operations.chain(others).chain(local_start_records()).chain(links::records()).collect()
+}
+
+fn local_start_records() -> [Record; 2] {
+    let topic = millrace_metadata::TopicId([7; 16]);
+    let replicas = vec![LocalStart { node: 1, partition_epoch: 2, offset: 3, retained_offset: 4 }];
+    [
+        Record::LocalStarts { topic, index: 8, starts: Box::new(LocalStarts { replicas, final_start: Some(0) }) },
+        Record::DisableTiering { topic, is_pending: true },
+    ]
 }
 
 fn configurations() -> [ConfigurationCommand; 4] {
@@ -252,6 +262,7 @@ fn report_logs() -> Command {
         LogStatus::End { log: log_summary(), has_waited: true },
         LogStatus::Appended,
         LogStatus::Trimmed { start: 3 },
+        LogStatus::LocalStart { partition_epoch: 1, offset: 2, retained_offset: 3 },
         LogStatus::Cleaned { clean_end: 5, is_waiting: true },
     ];
     let reports = statuses.map(|status| LogReport { topic, partition: 3, leader_epoch: 4, status }).into();

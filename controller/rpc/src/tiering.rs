@@ -1,5 +1,6 @@
 //! Converts the heads of tiered partitions and the claim of the bucket to and from protobuf.
 
+use millrace_metadata::local_starts::{LocalStart, LocalStarts};
 use millrace_metadata::tiering::{
     BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, Location, ObjectId, RemoteCleaning,
     RemoteHead, RestorePoint, TieringCommand,
@@ -18,6 +19,9 @@ message!(BucketClaim { generation, token, opened_ms, is_rolled_back } <=> Bucket
 message!(BucketLease { sequence, token, holder, last_broker_epoch } <=> BucketLease);
 message!(Damage { start, end } <=> Damage);
 message!(DamageUpdate { topic, partition, expected, damage } <=> DamageUpdate);
+message!(LocalStart { node, partition_epoch, offset, retained_offset } <=> LocalStart);
+message!(LocalStarts { replicas, final_start } <=> LocalStarts);
+required!(LocalStarts, LocalStarts, "local starts");
 message!(RemoteCleaning { clean_end, cleaned_ms, next_horizon_ms, expiry_offset } <=> RemoteCleaning);
 required!(RemoteCleaning, RemoteCleaning, "cleaning state");
 message!(RestorePoint { root, end } <=> RestorePoint);

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use millrace_metadata::link::{CopyState, TopicCopy};
 use millrace_metadata::maintenance::MAINTENANCE_BROKERS;
 use millrace_metadata::record::{ConfigChange, Nodes, ResourceKind};
-use millrace_metadata::tiering::BucketClaim;
-use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId};
+use millrace_metadata::tiering::{BucketClaim, REMOTE_STORAGE_ENABLE};
+use millrace_metadata::{ConfigResource, DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId};
 
 use crate::draft::elr_enabled;
 use crate::snapshot;
@@ -59,6 +59,7 @@ impl Restore<'_> {
             | Record::RevisionReport(_)
             | Record::Operation(_)
             | Record::BucketLease(_)
+            | Record::LocalStarts { .. }
             | Record::Drained { .. } => return None,
             // The new log begins at index 0.
             Record::Counters { features_index, .. } => *features_index = 1,
@@ -66,6 +67,16 @@ impl Restore<'_> {
             Record::Partition { topic, partition, .. } => {
                 let name = self.image.topic_name(topic).unwrap_or_default();
                 **partition = self.partition(name, partition);
+            }
+            // Now the bucket has the only copy of its records.
+            Record::DisableTiering { topic, .. } => {
+                let name = self.image.topic_name(topic)?;
+                self.changes.insert(format!("topic {name}: tiering was being turned off, and is on again"));
+                return Some(Record::config(
+                    ConfigResource::topic(name),
+                    REMOTE_STORAGE_ENABLE,
+                    Some("true".to_owned()),
+                ));
             }
             Record::Config(change) => self.setting(change)?,
             Record::TopicCopy { copy: Some(copy), .. } if copy.is_read_only() => resume_copy(copy),

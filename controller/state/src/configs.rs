@@ -8,11 +8,12 @@ use millrace_metadata::features::{self, SCHEMA_REGISTRY};
 use millrace_metadata::limits::{CLIENT_METRICS_MAX, GROUP_CONFIGS_MAX};
 use millrace_metadata::maintenance::MAINTENANCE_BROKERS;
 use millrace_metadata::names::validate_topic_name;
+use millrace_metadata::tiering::enables_tiering;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, ResourceKind};
 
 use crate::election::sweep_topics;
 use crate::validation::{distinct, invalid_request, limit_reached};
-use crate::{Defaults, Draft, maintenance, tiering};
+use crate::{Defaults, Draft, disable_tiering, maintenance, tiering};
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -82,7 +83,12 @@ pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Def
     }
 
     let in_maintenance = draft.image().brokers_in_maintenance();
-    let was_tiered = resource.kind == ResourceKind::Topic && draft.image().is_tiered(&resource.name);
+    let is_switched = resource.kind == ResourceKind::Topic && enables_tiering(&before) != enables_tiering(&after);
+    let switched = draft.image().topic(&resource.name).filter(|_| is_switched).cloned();
+    if let Some(topic) = switched.as_ref().filter(|_| enables_tiering(&before)) {
+        disable_tiering::begin(draft, topic);
+    }
+
     for (key, value) in &after {
         // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
         let reload = resource.kind == ResourceKind::Broker && touched.contains(key);
@@ -95,8 +101,8 @@ pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Def
         draft.push(Record::config(resource.clone(), key, None));
     }
 
-    if was_tiered && !draft.image().is_tiered(&resource.name) {
-        tiering::turn_off(draft, &resource.name);
+    if let Some(topic) = switched.filter(|_| enables_tiering(&after)) {
+        disable_tiering::cancel(draft, &topic, defaults);
     }
     update_partitions(draft, resource, &before, &after, defaults);
     if touched.contains(MAINTENANCE_BROKERS) || in_maintenance != draft.image().brokers_in_maintenance() {

@@ -11,6 +11,7 @@ mod create_partitions;
 mod create_topics;
 mod delegation_tokens;
 mod delete_topics;
+mod disable_tiering;
 mod documents;
 mod draft;
 mod election;

@@ -1,6 +1,7 @@
 //! ReportLogs: stores what a broker reports about its logs, then elects leaders and advances expiry offsets.
 
 use millrace_metadata::features::{self, LOG_REPORTS, MILLRACE_VERSION, ONE_HISTORY, PROVISIONAL_ELECTIONS};
+use millrace_metadata::local_starts::LocalStart;
 use millrace_metadata::replica_logs::{
     Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, ReplicaLogs, SUMMARY_EPOCHS_MAX,
 };
@@ -8,7 +9,7 @@ use millrace_metadata::{ApiError, NodeId, PartitionImage, Record};
 
 use crate::draft::elr_enabled;
 use crate::partition_change::ChangeBuilder;
-use crate::{Defaults, Draft, tiering};
+use crate::{Defaults, Draft, disable_tiering, tiering};
 
 /// Ignores outdated reports. A broker reports again until the image shows its report.
 pub(crate) fn report(
@@ -50,6 +51,11 @@ pub(crate) fn report(
                 }
             }
             LogStatus::Appended | LogStatus::Trimmed { .. } => {}
+            LogStatus::LocalStart { partition_epoch, offset, retained_offset } => {
+                let start = LocalStart { node, partition_epoch, offset, retained_offset };
+                disable_tiering::report(draft, key, start, defaults);
+                continue;
+            }
             LogStatus::Cleaned { clean_end, is_waiting } => {
                 add_cleaner(&mut logs, partition, CleanerProgress { node, clean_end, is_waiting });
             }
@@ -68,6 +74,8 @@ pub(crate) fn report(
             draft.push(election);
         }
     }
+
+    disable_tiering::finish(draft);
     Ok(())
 }
 

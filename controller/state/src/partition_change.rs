@@ -201,7 +201,7 @@ impl<'a> ChangeBuilder<'a> {
         // A stopped replica that stays delays only a lower replication factor (KAFKA-19975).
         let awaited =
             if self.removing.len() > self.adding.len() { replicas.clone() } else { self.staying(&self.adding) };
-        if isr.is_empty() || !awaited.iter().all(|r| isr.contains(r)) {
+        if isr.is_empty() || !awaited.iter().all(|r| isr.contains(r)) || self.may_remove_history(&isr) {
             return;
         }
 
@@ -209,6 +209,17 @@ impl<'a> ChangeBuilder<'a> {
         self.replicas = replicas;
         self.adding.clear();
         self.removing.clear();
+    }
+
+    /// Whether tiering is being disabled, and the `staying` ISR may lack records of a member that leaves.
+    fn may_remove_history(&self, staying: &Nodes) -> bool {
+        let key = (self.topic.id, self.index);
+        let tiering = self.image.tiering();
+        if !tiering.is_disabling(&key.0) || tiering.head(key).is_none() || staying.len() == self.isr.len() {
+            return false;
+        }
+
+        !staying.iter().any(|node| self.has_reported_start(*node) && self.missing_history(*node) == 0)
     }
 
     fn staying(&self, nodes: &Nodes) -> Nodes {
@@ -280,12 +291,34 @@ impl<'a> ChangeBuilder<'a> {
         is_complete && self.acceptable(node)
     }
 
-    /// The first eligible candidate: the preferred replica if requested, then the current leader, then the assignment
-    /// order.
+    /// The first eligible candidate: the preferred replica if requested, then the current leader, then the one with
+    /// the most local history, in assignment order.
     fn first_candidate(&self, filter: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let preferred = self.replicas.first().filter(|_| self.election == Election::Preferred);
         let candidates = preferred.into_iter().chain([&self.partition.leader]).chain(&self.replicas);
-        candidates.copied().find(|node| self.can_lead(*node) && filter(*node))
+        let eligible =
+            candidates.filter(|node| self.can_lead(**node) && !self.must_copy_history(**node) && filter(**node));
+
+        eligible.copied().min_by_key(|node| {
+            if preferred == Some(node) || *node == self.partition.leader { 0 } else { self.missing_history(*node) }
+        })
+    }
+
+    fn missing_history(&self, node: NodeId) -> i64 {
+        self.image.tiering().missing_history((self.topic.id, self.index), node)
+    }
+
+    /// Whether tiering ends once `node` has copied records that another candidate has.
+    fn must_copy_history(&self, node: NodeId) -> bool {
+        let key = (self.topic.id, self.index);
+        let mut longer = self.isr.iter().filter(|other| self.image.tiering().lacks_records_of(key, node, **other));
+        longer
+            .any(|other| self.can_lead(*other) && (*other == self.partition.leader || self.has_reported_start(*other)))
+    }
+
+    fn has_reported_start(&self, node: NodeId) -> bool {
+        let start = self.image.tiering().local_starts((self.topic.id, self.index)).of(node);
+        start.is_some_and(|start| start.partition_epoch == self.partition.partition_epoch)
     }
 
     fn is_drained(&self, node: NodeId) -> bool {
@@ -352,7 +385,7 @@ impl<'a> ChangeBuilder<'a> {
 
         election.candidates.sort_by_key(|candidate| {
             let node = candidate.node;
-            (self.is_full(node), self.image.is_in_maintenance(node), self.is_drained(node))
+            (self.is_full(node), self.image.is_in_maintenance(node), self.is_drained(node), self.missing_history(node))
         });
         election
     }

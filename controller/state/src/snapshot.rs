@@ -68,7 +68,14 @@ fn tiering(image: &Image) -> impl Iterator<Item = Record> + '_ {
         index,
         damage: Some(*damage),
     });
-    claim.into_iter().chain(lease).chain(heads).chain(damage)
+    let disabling = image.tiering().disabling().map(|topic| Record::DisableTiering { topic: *topic, is_pending: true });
+    let starts = image.tiering().all_local_starts().map(|(&(topic, index), starts)| Record::LocalStarts {
+        topic,
+        index,
+        starts: Box::new(starts.clone()),
+    });
+
+    claim.into_iter().chain(lease).chain(disabling).chain(heads).chain(damage).chain(starts)
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

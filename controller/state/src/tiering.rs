@@ -1,8 +1,7 @@
-//! The claim of the bucket, the commits of uploads, and the rules for turning tiered storage on and off.
+//! The claim of the bucket, the commits of uploads, and the checks of the settings of tiered topics.
 
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::features::{self, BUCKET_LEASES, TIERED_STORAGE};
-use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::tiering::{
     BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand,
 };
@@ -140,21 +139,10 @@ fn head_record(key: (TopicId, i32), head: Option<RemoteHead>) -> Record {
     Record::RemoteHead { topic: key.0, index: key.1, head: head.map(Box::new) }
 }
 
-/// Begins a new leader epoch for the partitions of a topic that is no longer tiered. Each follower then fetches with the
-/// start of its own log, from a leader that has the same metadata.
-pub(crate) fn turn_off(draft: &mut Draft, name: &str) {
-    let Some(topic) = draft.image().topic(name).cloned() else { return };
-    for (index, partition) in (0..).zip(&topic.partitions) {
-        if partition.has_leader() && partition.replicas.len() > 1 {
-            let delta = PartitionDelta { leader: Some(partition.leader), ..PartitionDelta::default() };
-            draft.push(Record::PartitionChange { topic: topic.id, index, delta: Box::new(delta) });
-        }
-    }
-}
-
 /// Checks that topic `name`, which need not exist, may get `config`.
 pub(crate) fn check_topic(image: &Image, name: &str, config: &TopicConfig) -> Result<(), ApiError> {
-    let was_enabled = image.is_tiered(name);
+    let is_disabling = image.topic_id(name).is_some_and(|id| image.tiering().is_disabling(&id));
+    let was_enabled = image.is_tiered(name) && !is_disabling;
 
     if was_enabled && !config.remote.is_enabled && !config.remote.deletes_on_disable {
         return Err(invalid_config(format!(

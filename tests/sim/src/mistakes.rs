@@ -91,6 +91,13 @@ fn every_mutation_of_tiered_storage_breaks_its_rule() {
     assert_rules_break(TIERED_SEEDS, &TIERED);
 }
 
+#[test]
+fn turning_tiering_off_with_the_shortest_log_is_detected() {
+    assert_plan_breaks(TIERED_SEEDS, Mutation::RetainsNothingLocally, uploads::KEEPS_LOCAL, |seed| {
+        of_three(seed, 1, &[]).with_tiering_turned_off()
+    });
+}
+
 /// The checker excuses only the tombstones after the uploaded records.
 #[test]
 fn a_tombstone_that_stays_while_uploads_are_off_is_detected() {

@@ -82,6 +82,8 @@ pub enum Mutation {
     KeepsTombstones,
     /// A sweep deletes no object.
     SweepsNothing,
+    /// A replica reports all its records as beyond the local retention.
+    RetainsNothingLocally,
     /// A crash changes a durable record of a partition that may have lost records.
     ChangesRecordAfterLoss,
     /// A link sends no last fetched epoch, and a new leader of a copy does not compare its last batch.
@@ -123,6 +125,9 @@ impl Mutation {
                 match (self, &mut report.status) {
                     (Mutation::SkipsElectionWait, LogStatus::End { has_waited, .. }) => *has_waited = true,
                     (Mutation::DeletesOnlyLocally, LogStatus::Trimmed { start }) => *start = 0,
+                    (Mutation::RetainsNothingLocally, LogStatus::LocalStart { retained_offset, .. }) => {
+                        *retained_offset = i64::MAX;
+                    }
                     _ => {}
                 }
             }

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::bucket::stats::COUNTS;
+use crate::bucket::stats::{COUNTS, Count};
 use crate::link::stats::{COMMON, RARE};
 use crate::mirror::SharedCoverage;
 use crate::plan::{
@@ -133,6 +133,21 @@ fn tiered_seeds() {
     let count = number("SIM_TIERED_SEEDS").unwrap_or(TIERED_COUNT);
     run_many(TIERED_SEEDS, count);
     run_many(REGISTRY_SEEDS, count.div_ceil(2));
+}
+
+#[test]
+fn tiered_seeds_that_turn_tiering_off() {
+    let from = number("SIM_FROM").unwrap_or(TIERED_SEEDS);
+    let mut removed_heads = 0;
+
+    for seed in from..from + number("SIM_TIERED_SEEDS").unwrap_or(TIERED_COUNT).div_ceil(4) {
+        let plan = Plan::of(seed).with_tiering_turned_off();
+        match run_plan(seed, plan, None, std::env::var_os("SIM_TRACE").is_some()) {
+            Ok(stats) => removed_heads += stats.tiering.get(Count::RemovedHeads),
+            Err(failure) => panic!("{failure}"),
+        }
+    }
+    assert!(removed_heads > 0);
 }
 
 #[test]

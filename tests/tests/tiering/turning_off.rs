@@ -7,9 +7,9 @@ use millrace_tests::cluster::failover::lead;
 use millrace_tests::cluster::tiering::EARLIEST;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Dir, Peer};
-use millrace_wire::extensions::TieringCutRequest;
+use millrace_wire::extensions::{DescribeTieringRequest, TieringCutRequest};
 
-use super::fixture::{COPIED, TIMEOUT, TOPIC, check, configure, start, write};
+use super::fixture::{COPIED, TIMEOUT, TOPIC, check, configure, delete_records, label, start, wait_erased, write};
 
 const THROTTLED: (&str, &str) = ("follower.replication.throttled.replicas", "*");
 const THROTTLE: &str = "follower.replication.throttled.rate";
@@ -36,6 +36,109 @@ fn replace_follower(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_in_sync(TOPIC, TIMEOUT)
 }
 
+/// Why broker 2 keeps its records; `None` once the topic is not tiered.
+fn retained_for(cluster: &Cluster) -> Result<Option<String>> {
+    let request = DescribeTieringRequest { topics: vec![TOPIC.to_owned()] };
+    Ok(cluster.connect(2)?.request(0, &request)?.replicas.pop().map(|replica| replica.retained_for))
+}
+
+fn wait_untiered(cluster: &mut Cluster) -> Result<()> {
+    cluster.wait("the end of tiering", TIMEOUT, |cluster| Ok(retained_for(cluster)?.is_none().then_some(())))
+}
+
+#[test]
+fn a_failover_prefers_the_follower_with_history() -> Result<()> {
+    let (_bucket, mut cluster) = start(Plan::split(Peer::Millrace, 3, 1))?;
+    cluster.create_topic(TOPIC, 1, 3, &COPIED)?;
+    lead(&mut cluster, TOPIC, 2)?;
+    lead(&mut cluster, TOPIC, 1)?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+    replace_follower(&mut cluster)?;
+
+    // DeleteRecords returns once the controller has the reports of broker 2.
+    cluster.create_topic("clock", 1, 3, &[])?;
+    lead(&mut cluster, "clock", 2)?;
+    write(&cluster, "clock", 0..1)?;
+    delete_records(&cluster, "clock", 1)?;
+
+    cluster.stop(1)?;
+    check(&cluster, TOPIC, 0..100)?;
+    assert_eq!(cluster.leader(TOPIC, 0)?, 3);
+    Ok(())
+}
+
+#[test]
+fn a_leader_without_history_gets_it_from_its_follower() -> Result<()> {
+    let (bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    lead(&mut cluster, TOPIC, 2)?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    configure(&cluster, &["unset", "topic", TOPIC, "remote.log.delete.on.disable"])?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    wait_erased(&mut cluster, &bucket, &label(0))?;
+
+    cluster.stop(1)?;
+    check(&cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn a_stopped_replica_with_the_only_history_is_awaited() -> Result<()> {
+    let (_bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    cluster.stop(1)?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    check(&cluster, TOPIC, 0..3_100)?;
+    assert_eq!(retained_for(&cluster)?.as_deref(), Some("disabling"));
+
+    cluster.start_node(1)?;
+    wait_untiered(&mut cluster)?;
+    cluster.stop(1)?;
+    check(&cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn it_ends_without_the_bucket_beside_an_empty_follower() -> Result<()> {
+    let (bucket, mut cluster) = uploaded()?;
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    cluster.stop(2)?;
+    cluster.stop(1)?;
+    fs::remove_dir_all(cluster.spec(2).data_dir())?;
+    for folder in fs::read_dir(bucket.path())? {
+        fs::remove_dir_all(folder?.path())?;
+    }
+    cluster.start_node(1)?;
+    cluster.start_node(2)?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    wait_untiered(&mut cluster)?;
+    cluster.stop(1)?;
+    check(&cluster, TOPIC, 3_000..3_100)
+}
+
+#[test]
+fn a_failover_during_the_copy_loses_nothing() -> Result<()> {
+    let (_bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    configure(&cluster, &["set", "broker", "2", &format!("{THROTTLE}=1")])?;
+    configure(&cluster, &["set", "topic", TOPIC, "min.insync.replicas=2"])?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    cluster.wait("a smaller ISR", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].isr == [1]).then_some(())))?;
+    cluster.kill9(1)?;
+    check(&cluster, TOPIC, 0..3_000)?;
+
+    configure(&cluster, &["unset", "broker", "2", THROTTLE])?;
+    cluster.start_node(1)?;
+    wait_untiered(&mut cluster)?;
+    check(&cluster, TOPIC, 0..3_000)
+}
+
 #[test]
 fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Result<()> {
     let (_bucket, mut cluster) = uploaded()?;
@@ -52,6 +155,7 @@ fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Resu
 
     configure(&cluster, &["unset", "broker", "2", THROTTLE])?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    wait_untiered(&mut cluster)?;
     cluster.stop(1)?;
     check(&cluster, TOPIC, 0..3_100)
 }
@@ -84,6 +188,7 @@ fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> 
 
     turn_off(&cluster, "remote.log.delete.on.disable=true")?;
     write(&cluster, TOPIC, 3_000..3_100)?;
+    wait_untiered(&mut cluster)?;
     assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST)?.offset, 3_000);
     assert!(!cluster.log_text(2).contains("copying the partition again"));
     check(&cluster, TOPIC, 3_000..3_100)

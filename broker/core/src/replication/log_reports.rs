@@ -16,7 +16,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// Checks run at least this often, so that election waits end and a lower cleaner backoff applies.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Reports after each metadata change, while an election waits, and at a provisional leader's first write.
+/// Reports after each metadata change, while an election or the end of tiering waits, and at a provisional leader's first write.
 pub async fn report_log_ends(replication: Replication) {
     let mut elections = ElectionReports::default();
     let mut applied = replication.served.clone();
@@ -24,15 +24,21 @@ pub async fn report_log_ends(replication: Replication) {
         applied.mark_unchanged();
         let replicas = replication.replicas.clone();
         let now_ms = replication.clock.monotonic_ms();
+        let wall_ms = replication.clock.now_ms();
         let reports;
-        (reports, elections) = blocking(move || (elections.due(&replicas, now_ms), elections)).await;
+        (reports, elections) = blocking(move || {
+            let mut reports = elections.due(&replicas, now_ms);
+            reports.extend(replicas.local_start_reports(wall_ms));
+            (reports, elections)
+        })
+        .await;
         send(&replication, &reports).await;
 
         sleep(BATCH_DELAY).await;
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
             () = replication.replicas.report_due() => {}
-            () = sleep(POLL_INTERVAL), if !elections.is_idle() => {}
+            () = sleep(POLL_INTERVAL), if !elections.is_idle() || replication.replicas.reports_local_starts() => {}
         }
     }
 }

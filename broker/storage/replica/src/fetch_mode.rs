@@ -66,7 +66,7 @@ impl FetchMode {
             }
             (FetchMode::Append, ErrorCode::OffsetOutOfRange, _)
                 if log_start == partition.log_end_offset()
-                    || partition.lacks_history(partition.log_start_offset(), log_start) =>
+                    || partition.lacks_history(partition.follower_start(), log_start) =>
             {
                 *self = FetchMode::Probe;
             }

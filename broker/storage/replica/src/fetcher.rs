@@ -311,7 +311,7 @@ impl Fetcher {
             }
 
             following.in_session = true;
-            following.reported_start = following.partition.log_start_offset();
+            following.reported_start = following.partition.follower_start();
             request.partitions.push(following.fetch_position(key, max_bytes));
         }
 
@@ -416,7 +416,7 @@ impl Fetcher {
         match outcome {
             Ok(Outcome::Idle) => {
                 following.failures = 0;
-                if following.reported_start != following.partition.log_start_offset() {
+                if following.reported_start != following.partition.follower_start() {
                     inner.due.insert(key);
                 }
             }

@@ -78,6 +78,7 @@ impl FetcherManager {
         self.shared.remote.get().is_some()
             && self.shared.settings().follower_skips_uploaded
             && self.shared.image().tiering().damage(partition.key()).is_none()
+            && !self.shared.image().tiering().is_disabling(&partition.topic_id())
             && !is_service_state(partition.topic())
             && end == partition.local_start_offset()
             && end < head.end

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_log::{PartitionKey, RemoteState};
+use millrace_metadata::config::Retention;
 use millrace_metadata::tiering::Location;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -35,6 +36,12 @@ pub(crate) struct PendingWork {
     pub seeds: Mutex<BTreeMap<PartitionKey, Seed>>,
     /// The log start offsets that leaders have yet to commit.
     pub starts: Mutex<BTreeMap<PartitionKey, i64>>,
+    /// The offsets that replicas have skipped by starting from the bucket, until the metadata has them. 0 withdraws one.
+    pub skipped: Mutex<BTreeMap<PartitionKey, i64>>,
+    /// The local retention from before tiering was turned off. The same change may have reset it.
+    pub last_retentions: Mutex<BTreeMap<PartitionKey, Retention>>,
+    /// Held during an eviction, which may have begun before tiering was turned off.
+    pub evicting: Mutex<()>,
 }
 
 impl PendingWork {
@@ -49,5 +56,7 @@ impl PendingWork {
         self.rebuilds.lock().remove(key);
         self.seeds.lock().remove(key);
         self.starts.lock().remove(key);
+        self.skipped.lock().remove(key);
+        self.last_retentions.lock().remove(key);
     }
 }

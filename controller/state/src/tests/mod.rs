@@ -4,6 +4,7 @@ mod acls;
 mod brokers;
 mod bucket_restore;
 mod configs;
+mod disable_tiering;
 mod documents;
 mod drain;
 mod features;

@@ -263,7 +263,7 @@ fn leadership_goes_back_to_preferred_leaders() {
     assert_eq!(draft.image().partition("a", 0).unwrap().leader, 1);
 }
 
-fn reassign(cluster: &mut Cluster, topic: &str, replicas: Option<&[NodeId]>) -> Result<(), ApiError> {
+pub(super) fn reassign(cluster: &mut Cluster, topic: &str, replicas: Option<&[NodeId]>) -> Result<(), ApiError> {
     let partitions =
         vec![Reassignment { topic: topic.into(), partition: 0, replicas: replicas.map(<[NodeId]>::to_vec) }];
     let command = Command::AlterPartitionReassignments { partitions, allow_rf_change: true };

@@ -12,9 +12,9 @@ use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, Image, Nod
 use super::{Cluster, code};
 use crate::snapshot_records;
 
-const ENABLE: (&str, &str) = ("remote.storage.enable", "true");
-const DISABLE: (&str, &str) = ("remote.storage.enable", "false");
-const CONFIRM: (&str, &str) = ("remote.log.delete.on.disable", "true");
+pub(super) const ENABLE: (&str, &str) = ("remote.storage.enable", "true");
+pub(super) const DISABLE: (&str, &str) = ("remote.storage.enable", "false");
+pub(super) const CONFIRM: (&str, &str) = ("remote.log.delete.on.disable", "true");
 const READ_ONLY: (&str, &str) = ("remote.log.copy.disable", "true");
 
 fn generation(number: u32) -> Generation {
@@ -31,11 +31,11 @@ fn open(cluster: &mut Cluster, number: u32) {
     send(cluster, 1, TieringCommand::OpenGeneration { generation: generation(number) }).unwrap();
 }
 
-fn claim(cluster: &Cluster) -> BucketClaim {
+pub(super) fn claim(cluster: &Cluster) -> BucketClaim {
     cluster.image.tiering().claim().unwrap()
 }
 
-fn alter(cluster: &mut Cluster, settings: &[(&str, &str)]) -> Result<(), ApiError> {
+pub(super) fn alter(cluster: &mut Cluster, settings: &[(&str, &str)]) -> Result<(), ApiError> {
     let op =
         |&(key, value): &(&str, &str)| ConfigOp { key: key.into(), op: ConfigOpKind::Set, value: Some(value.into()) };
     let change =
@@ -47,15 +47,19 @@ fn alter(cluster: &mut Cluster, settings: &[(&str, &str)]) -> Result<(), ApiErro
 
 /// Broker 1 leads the tiered topic `t`, and generation 1 is open.
 fn tiered() -> Cluster {
-    let mut cluster = Cluster::of(2);
-    cluster.assigned("t", &[1, 2]);
+    tiered_on(&[1, 2])
+}
+
+pub(super) fn tiered_on(replicas: &[NodeId]) -> Cluster {
+    let mut cluster = Cluster::of(replicas.iter().copied().fold(2, NodeId::max));
+    cluster.assigned("t", replicas);
     send(&mut cluster, 1, TieringCommand::Begin).unwrap();
     open(&mut cluster, 1);
     alter(&mut cluster, &[ENABLE]).unwrap();
     cluster
 }
 
-fn head(cluster: &Cluster, topic: &str) -> Option<RemoteHead> {
+pub(super) fn head(cluster: &Cluster, topic: &str) -> Option<RemoteHead> {
     cluster.image.tiering().head((cluster.image.topic_id(topic)?, 0)).map(|head| RemoteHead::clone(head))
 }
 
@@ -78,7 +82,7 @@ fn commit(cluster: &mut Cluster, broker: NodeId, update: HeadUpdate) -> bool {
     cluster.image.index > index
 }
 
-fn upload_to(cluster: &mut Cluster, topic: &str, end: i64) -> bool {
+pub(super) fn upload_to(cluster: &mut Cluster, topic: &str, end: i64) -> bool {
     let update = upload(cluster, topic, end);
     commit(cluster, cluster.partition(topic).leader, update)
 }
@@ -89,7 +93,7 @@ fn trim(cluster: &mut Cluster, broker: NodeId, start: i64) {
     cluster.run(&Command::ReportLogs { broker, broker_epoch: cluster.epoch(broker), reports });
 }
 
-fn offsets(cluster: &Cluster) -> std::ops::Range<i64> {
+pub(super) fn offsets(cluster: &Cluster) -> std::ops::Range<i64> {
     let head = head(cluster, "t").unwrap();
     head.start..head.end
 }
@@ -185,7 +189,7 @@ fn a_rolled_back_cluster_commits_nothing_until_it_has_a_new_incarnation() {
 
 #[test]
 fn heads_exist_only_while_their_topic_is_uploaded() {
-    let mut cluster = tiered();
+    let mut cluster = tiered_on(&[1]);
     cluster.assigned("plain", &[1]);
     cluster.assigned(TRANSACTION_STATE, &[1]);
     assert!(!upload_to(&mut cluster, "plain", 10));
@@ -341,7 +345,7 @@ fn only_a_broker_with_the_newest_lease_renews_or_releases_it() {
 
 #[test]
 fn damage_shrinks_only_for_a_broker_that_knows_all_of_it() {
-    let mut cluster = tiered();
+    let mut cluster = tiered_on(&[1]);
     assert!(upload_to(&mut cluster, "t", 100));
     let topic = cluster.image.topic_id("t").unwrap();
     let range = |start, end| Some(Damage { start, end });

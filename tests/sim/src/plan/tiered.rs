@@ -73,6 +73,25 @@ pub fn plan(mut plan: Plan, rng: &mut StdRng) -> Plan {
     plan
 }
 
+impl Plan {
+    /// Turns tiering off soon after a broker has started from the bucket, while the others retain more than it has.
+    pub fn with_tiering_turned_off(mut self) -> Plan {
+        self.tiering = self.tiering.map(|tiering| TieringPlan {
+            local_retention_ms: if self.retention_ms < 0 { 2_000 } else { -2 },
+            local_retention_bytes: -2,
+            follower_skips_uploaded: true,
+            ..tiering
+        });
+
+        self.faults.push(Planned { at_ms: 1_500, fault: Fault::Wipe { node: 1, down_ms: 200 } });
+        for topic in TIERED_TOPICS {
+            self.faults.push(Planned { at_ms: 3_000, fault: Fault::Tiering { topic, mode: TieringMode::Off } });
+        }
+        self.faults.sort_by_key(|planned| planned.at_ms);
+        self
+    }
+}
+
 /// Small enough that a few hundred records fill several levels of pages.
 fn settings(rng: &mut StdRng) -> Settings {
     let block_bytes = *pick(&[250, 600], rng);

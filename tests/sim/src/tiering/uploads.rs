@@ -19,6 +19,7 @@ use crate::plan::is_compacted;
 use crate::rpc::Tp;
 
 pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
+pub const KEEPS_LOCAL: &str = "turning tiering off keeps what a replica retains locally";
 pub const SNAPSHOTS: &str = "every retained snapshot is readable";
 const OWNED: &str = "only a copy of the cluster releases the bucket";
 
@@ -85,7 +86,9 @@ impl Uploads {
         for tp in is.tiering().changed_since(was.tiering()) {
             let old = was.tiering().head(tp);
             let Some(new) = is.tiering().head(tp) else {
-                self.allow_deletion(tp, old.map_or(0, |old| old.end));
+                if !was.tiering().is_disabling(&tp.0) || is.partition_by_id(tp).is_none() {
+                    self.allow_deletion(tp, old.map_or(0, |old| old.end));
+                }
                 self.bucket.count(Count::RemovedHeads, true);
                 continue;
             };

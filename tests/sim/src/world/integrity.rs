@@ -80,8 +80,11 @@ impl World {
     pub fn report_log_ends(&mut self, id: NodeId) {
         // A faster clock shortens the wait.
         let now_ms = self.now_ms() * (ELECTION_WAIT_MS / self.plan.election_wait_ms);
+        let wall_ms = self.now_ms();
         let Some(process) = &mut self.node(id).process else { return };
-        let reports = process.elections.due(&process.manager, now_ms);
+
+        let mut reports = process.elections.due(&process.manager, now_ms);
+        reports.extend(process.manager.local_start_reports(wall_ms));
         self.report_logs(id, reports);
     }
 

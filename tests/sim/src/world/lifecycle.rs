@@ -422,6 +422,7 @@ impl World {
                 if let Some(uploads) = &mut self.uploads {
                     uploads.on_commit(&was.image, &is.image, &self.check, has_outcomes)?;
                 }
+                self.check_final_starts(at)?;
             }
         }
         for id in 1..=self.plan.brokers {

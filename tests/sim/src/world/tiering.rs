@@ -1,7 +1,8 @@
 //! Runs the brokers' tasks of tiered storage, carries their commands, and calls the checks of the bucket.
 
 use futures::FutureExt;
-use millrace_metadata::{Command, NodeId, Reply};
+use millrace_metadata::config::RemoteConfig;
+use millrace_metadata::{Command, NodeId, Record, Reply};
 use millrace_replica::{Partition, Rebuild};
 use rand::Rng;
 
@@ -16,6 +17,7 @@ use crate::rpc::{Purpose, Rec, Request, Response};
 use crate::tiering::erasure::Garbage;
 use crate::tiering::lookups::{check_epochs, check_times};
 use crate::tiering::manifest::check_producers;
+use crate::tiering::uploads::KEEPS_LOCAL;
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 20_000;
@@ -105,6 +107,40 @@ impl World {
         for replica in manager.partitions() {
             let checked = uploads.check_replica(&replica, self.controller.image(), &self.check, expired_ms);
             checked.map_err(|violation| violation.on(id, &replica))?;
+        }
+        Ok(())
+    }
+
+    /// Checks the deletions with which an entry prepares the end of tiering, against the disks.
+    pub fn check_final_starts(&mut self, index: u64) -> Result<(), Violation> {
+        let now_ms = self.now_ms();
+        let Some(uploads) = &mut self.uploads else { return Ok(()) };
+        let Some(entry) = self.controller.entry(index) else { return Ok(()) };
+
+        for record in &entry.records {
+            let Record::LocalStarts { topic, index, starts } = record else { continue };
+            let tp = (*topic, *index);
+            let Some(start) = starts.final_start.filter(|start| *start > uploads.deletable(tp)) else { continue };
+            uploads.allow_deletion(tp, start);
+
+            for broker in entry.image.brokers() {
+                let node = &self.nodes[broker.id as usize - 1];
+                let is_current = node
+                    .process
+                    .as_ref()
+                    .is_some_and(|it| matches!(it.phase, Phase::Registered(epoch) if epoch == broker.epoch));
+                let is_in_sync = entry.image.partition_by_id(tp).is_some_and(|known| known.isr.contains(&broker.id));
+                let Some(replica) = node.replica(tp).filter(|_| is_current && is_in_sync) else { continue };
+
+                let config = replica.log().config();
+                let retention = RemoteConfig { is_enabled: true, ..config.remote }.local_retention(config.retention());
+                let local = replica.local_start_offset()..replica.log_end_offset();
+                let kept = node.inspect(|| replica.log().retained_from(local, retention, now_ms));
+                if kept.as_ref().is_ok_and(|kept| *kept < start) {
+                    let text = format!("it retains from {kept:?}, and the log now starts at {start}");
+                    return Err(Violation::new(KEEPS_LOCAL, text).on(broker.id, &replica));
+                }
+            }
         }
         Ok(())
     }

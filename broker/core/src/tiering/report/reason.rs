@@ -27,6 +27,7 @@ pub enum Reason {
     CopyLag,
     NextUpload,
     BucketDamaged,
+    Disabling,
 }
 
 impl Reason {
@@ -49,6 +50,7 @@ impl Reason {
             Reason::CopyLag => "copy_lag",
             Reason::NextUpload => "next_upload",
             Reason::BucketDamaged => "bucket_damaged",
+            Reason::Disabling => "disabling",
         }
     }
 }
@@ -83,6 +85,7 @@ impl Conditions<'_> {
         let config = partition.log().config();
         let reasons = [
             (is_service_state(partition.topic()), Reason::InternalTopic),
+            (self.image.tiering().is_disabling(&partition.topic_id()), Reason::Disabling),
             (!self.has_bucket, Reason::TieringOff),
             (partition.failure().is_some(), Reason::StorageFailed),
             (config.remote.is_copy_disabled, Reason::CopyDisabled),

@@ -5,10 +5,11 @@ pub const NO_LOCAL_RETENTION: &str = "no_local_retention";
 pub const INTERNAL_TOPIC: &str = "internal_topic";
 pub const EMPTY: &str = "empty";
 
-const EXPLANATIONS: [(&str, &str); 15] = [
+const EXPLANATIONS: [(&str, &str); 16] = [
     (AWAITS_BUCKET, "the leader lacks uploaded records, and serves nothing until it has read the bucket"),
     (INTERNAL_TOPIC, "internal topics are uploaded, but never leave the disks"),
     ("tiering_off", "the broker runs without remote.log.storage.system.enable=true"),
+    ("disabling", "tiering ends once all replicas are in sync and have the same local records"),
     ("storage_failed", "the data directory has failed"),
     ("copy_disabled", "remote.log.copy.disable=true stops uploads and evictions"),
     (

@@ -75,7 +75,7 @@ struct Reported {
     errors: BTreeMap<String, BTreeSet<i32>>,
 }
 
-/// The topics with `remote.storage.enable`, by name. Internal topics are uploaded too, but stay whole on the disks.
+/// The tiered topics, by name. Internal topics are uploaded too, but stay whole on the disks.
 #[derive(Debug, Default)]
 pub struct TieredTopics(BTreeMap<String, Reported>);
 

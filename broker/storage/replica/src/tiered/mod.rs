@@ -1,5 +1,6 @@
 //! Replicas whose older records are in the bucket. `broker/storage/tiering` does the I/O.
 
+mod local_starts;
 mod rebuild;
 mod retention;
 

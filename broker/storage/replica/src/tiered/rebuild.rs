@@ -151,6 +151,7 @@ impl ReplicaManager {
             let log = rebuild.begin(0)?;
             log.start_at(head.end, state)?;
             log.install(head.end)?;
+            partition.report_skipped(head.end);
             tracing::debug!(topic = %partition.topic(), partition = partition.index(), offset = head.end, "the follower continues after the uploaded records");
         } else {
             // The log has records that the bucket lacks, so it must stay until a copy has them too.

@@ -75,6 +75,7 @@ impl ReplicaManager {
 
     /// Returns the number of replicas that it shortened. `now_ms` is wall-clock time. Blocks on disk.
     pub fn evict(&self, eviction: Eviction, now_ms: i64) -> usize {
+        let _evicting = self.shared().pending.evicting.lock();
         let short_of_space: Vec<_> = self.dirs().iter().filter(|dir| is_short_of_space(dir)).collect();
         let mut shortened = 0;
         if eviction == Eviction::Regular {
@@ -121,17 +122,6 @@ impl Partition {
         remote.is_enabled && !remote.is_copy_disabled && !is_service_state(self.topic()) && self.failure().is_none()
     }
 
-    /// Whether tiering was turned off, and a follower's log starts after its leader's. As leader, that replica would
-    /// delete the earlier records.
-    pub(crate) fn lacks_history(&self, follower_start: i64, leader_start: i64) -> bool {
-        if follower_start <= leader_start || self.log().remote_head().is_some() {
-            return false;
-        }
-
-        let remote = self.log().config().remote;
-        remote.deletes_on_disable && !remote.is_enabled
-    }
-
     /// The offset below which this replica may evict.
     fn evictable_end(&self) -> i64 {
         let end = self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()));
@@ -160,6 +150,7 @@ impl Partition {
         let new_start = self.log().retained_from(start..self.evictable_end(), retention, now_ms)?;
         if new_start > start {
             self.log().set_log_start(new_start)?;
+            self.withdraw_skipped();
         }
         Ok(new_start > start)
     }
