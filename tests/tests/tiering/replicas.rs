@@ -6,10 +6,14 @@ use anyhow::Result;
 use millrace_tests::cluster::failover::lead;
 use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Dir, Peer};
 use millrace_tests::raw::{Batch, ProducePart, producer_fields};
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{Offset, TopicPartitionList};
 
-use super::fixture::{COPIED, TIMEOUT, TOPIC, check, files_with, label, single_node, start, value, write};
+use super::fixture::{
+    COPIED, TIMEOUT, TOPIC, check, client, files_with, label, single_node, start, value, wait_logged, write,
+};
 
 /// The base offset of the record `number`, which has the sequence number 0.
 fn produce_idempotent(cluster: &Cluster, broker: i32, producer_id: i64, number: i64) -> Result<i64> {
@@ -68,9 +72,9 @@ fn an_unclean_election_loses_nothing_that_was_uploaded() -> Result<()> {
     check(&cluster, TOPIC, 0..3_100)
 }
 
-#[test]
-fn a_single_node_serves_damaged_records_from_the_bucket() -> Result<()> {
-    let (_bucket, mut cluster) = start(single_node())?;
+/// A stopped node with 3,000 uploaded records, one of which is damaged on its disk.
+fn with_damaged_record() -> Result<(Dir, Cluster)> {
+    let (bucket, mut cluster) = start(single_node())?;
     cluster.create_topic(TOPIC, 1, 1, &COPIED)?;
     write(&cluster, TOPIC, 0..3_000)?;
     cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
@@ -85,7 +89,28 @@ fn a_single_node_serves_damaged_records_from_the_bucket() -> Result<()> {
     let at = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();
     bytes[at] ^= 1;
     fs::write(file, bytes)?;
+    Ok((bucket, cluster))
+}
 
+#[test]
+fn damage_on_the_disk_evicts_nothing_while_the_bucket_is_not_verified() -> Result<()> {
+    let (bucket, mut cluster) = with_damaged_record()?;
+    fs::remove_dir_all(bucket.path())?;
+    cluster.start_node(1)?;
+
+    let consumer: BaseConsumer = client(&cluster).set("group.id", "unused").create()?;
+    let mut assignment = TopicPartitionList::new();
+    assignment.add_partition_offset(TOPIC, 0, Offset::Offset(1_000))?;
+    consumer.assign(&assignment)?;
+
+    wait_logged(&mut cluster, "No other replica has these records")?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
+    Ok(())
+}
+
+#[test]
+fn a_single_node_serves_damaged_records_from_the_bucket() -> Result<()> {
+    let (_bucket, mut cluster) = with_damaged_record()?;
     cluster.start_node(1)?;
     check(&cluster, TOPIC, 0..3_000)?;
     assert!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset > 1_000);

@@ -48,19 +48,23 @@ pub async fn run(cx: Context) {
         }
         cx.tiering.status.record(Activity::Round, &result, cx.now_ms());
 
+        // The holder stores a renewal after the controller has committed it.
+        let awaits_lease = matches!(result, Ok(Next::AfterInterval)) && !state.ownership.allows_eviction();
+        let awaits_holder = awaits_lease && lease::is_renewed_since_start(&cx);
+        let awaits_renewal = awaits_lease && !awaits_holder;
+
         let due = match result {
             Ok(Next::AtOnce) => started,
-            Ok(Next::AfterInterval) => started + interval,
-            Ok(Next::AfterClaim) | Err(_) => Instant::now() + backoff.next_delay(),
+            Ok(Next::AfterInterval) if !awaits_holder => started + interval,
+            Ok(Next::AfterInterval | Next::AfterClaim) | Err(_) => Instant::now() + backoff.next_delay(),
         };
-        let awaits_lease = matches!(result, Ok(Next::AfterInterval)) && !state.ownership.allows_eviction();
         tokio::select! {
             () = sleep_until(due) => {}
             () = cx.tiering.upload_requested.notified() => {}
-            () = until(&cx, || claim_token(&cx) != token || (awaits_lease && lease::is_renewed_since_start(&cx))) => {}
+            () = until(&cx, || claim_token(&cx) != token || (awaits_renewal && lease::is_renewed_since_start(&cx))) => {}
         }
 
-        if matches!(result, Ok(Next::AtOnce | Next::AfterInterval)) || claim_token(&cx) != token {
+        if (matches!(result, Ok(Next::AtOnce | Next::AfterInterval)) && !awaits_holder) || claim_token(&cx) != token {
             backoff.reset();
         }
     }
@@ -103,7 +107,6 @@ async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
 
     let Some(generation) = state.ownership.check(cx).await? else { return Ok(Next::AfterClaim) };
     cx.broker.replicas.resume_uploads();
-    damage::probe(cx).await?;
 
     let mut settings = cx.settings();
     settings.round_bytes = state.budget.bytes(&settings, cx.broker.config.current().tiering.upload_rate);

@@ -25,6 +25,13 @@ pub(crate) struct UploadState {
     pub has_ended: bool,
 }
 
+impl UploadState {
+    /// The first eviction follows the check of the lease.
+    pub fn owns_bucket(&self) -> bool {
+        self.evicted_ms.is_some() && !self.has_ended
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct PendingWork {
     pub uploads: Mutex<UploadState>,

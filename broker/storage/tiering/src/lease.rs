@@ -146,13 +146,9 @@ pub fn is_renewed_since_start(host: &impl Host) -> bool {
     !host.has_leases() || lease.is_some_and(|lease| lease.last_broker_epoch >= host.broker_epoch())
 }
 
-/// Whether the bucket has accepted such a renewal.
+/// Whether the bucket has such a renewal. Storing it here would also confirm an abandoned copy of the bucket.
 pub(crate) async fn confirm(host: &impl Host, claim: BucketClaim) -> Result<bool, TieringError> {
-    if !is_renewed_since_start(host) {
-        return Ok(false);
-    }
-    store(host, claim).await?;
-    Ok(true)
+    Ok(is_renewed_since_start(host) && check(host, claim).await?.1 == Stored::Same)
 }
 
 /// Measures the age of the lease on one broker's monotonic clock, at most from its start.

@@ -6,7 +6,7 @@ use millrace_metadata::tiering::{BucketClaim, Generation, TieringCommand};
 use crate::error::TieringError;
 use crate::format::DATA_FOLDER;
 use crate::host::Host;
-use crate::{claim, lease};
+use crate::{claim, damage, lease};
 
 /// What one broker process has verified.
 #[derive(Debug, Clone, Copy, Default)]
@@ -15,7 +15,8 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    /// Whether the bucket has accepted a lease of this running history, and no later check has contradicted that.
+    /// Whether the bucket has accepted a lease of this running history, no later check has contradicted that, and
+    /// the controller knows of every root that this broker has found to be lost.
     pub fn allows_eviction(self) -> bool {
         self.is_confirmed
     }
@@ -24,17 +25,31 @@ impl Ownership {
     pub async fn check(&mut self, host: &impl Host) -> Result<Option<Generation>, TieringError> {
         let verified = verify(host).await;
         match &verified {
-            Ok(Some(claim)) if !self.is_confirmed => self.is_confirmed = lease::confirm(host, *claim).await?,
-            Ok(Some(_))
-            | Err(
-                TieringError::Bucket(_)
-                | TieringError::Denied(_)
-                | TieringError::Controller(_)
-                | TieringError::Interrupted,
-            ) => {}
+            Ok(Some(claim)) => self.confirm(host, *claim).await?,
+            Err(TieringError::Bucket(_) | TieringError::Denied(_)) => {}
             Ok(None) | Err(_) => self.is_confirmed = false,
         }
         Ok(verified?.map(|claim| claim.generation))
+    }
+
+    async fn confirm(&mut self, host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+        if !self.is_confirmed && !lease::confirm(host, claim).await? {
+            return Ok(());
+        }
+
+        if host.has_leases() {
+            // This broker's last run may have uploaded to another copy of the bucket.
+            let limit = if self.is_confirmed { 1 } else { usize::MAX };
+            // A failed read must not stop the uploads.
+            let Ok(is_lost) = damage::has_lost_root(host, limit).await else { return Ok(()) };
+            if is_lost {
+                self.is_confirmed = false;
+                damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+            }
+        }
+
+        self.is_confirmed = true;
+        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Copies of one cluster that compete for the bucket.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::Poll;
@@ -9,9 +9,12 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
-use millrace_metadata::tiering::{BucketClaim, BucketLease, Generation, TieringCommand};
-use millrace_metadata::{Image, Record};
+use millrace_metadata::tiering::{
+    BucketClaim, BucketLease, Damage, Generation, Location, ObjectId, RemoteHead, TieringCommand,
+};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, PartitionImage, Record, TopicId};
 use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
+use millrace_tiering::format::{Page, object_name};
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::{Host, Objects, PageCache, Settings, TieringError, lease};
 use proptest::prelude::*;
@@ -69,6 +72,7 @@ struct History {
     /// Also makes its tokens unique.
     broker_epoch: i64,
     image: RefCell<Image>,
+    has_controller: Cell<bool>,
     objects: Objects,
 }
 
@@ -102,6 +106,10 @@ impl Host for History {
     }
 
     async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
+        if !self.has_controller.get() {
+            return Err(ApiError::new(ErrorCode::RequestTimedOut, "no controller").into());
+        }
+
         let sequence = self.image().tiering().lease().map_or(1, |lease| lease.sequence + 1);
         let token = self.broker_epoch.unsigned_abs() << 32 | sequence;
         let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch };
@@ -110,6 +118,9 @@ impl Host for History {
             TieringCommand::Renew { .. } => Record::BucketLease(Box::new(lease)),
             TieringCommand::Release { .. } => {
                 Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM }))
+            }
+            TieringCommand::SetDamage { updates } => {
+                Record::BucketDamage { topic: updates[0].topic, index: 0, damage: updates[0].damage }
             }
             other => panic!("{other:?}"),
         });
@@ -134,6 +145,7 @@ fn original() -> History {
     History {
         broker_epoch: 1,
         image: image.into(),
+        has_controller: true.into(),
         objects: Objects { bucket: Arc::new(server), pages: PageCache::new(0) },
     }
 }
@@ -206,4 +218,83 @@ fn a_broker_does_not_use_an_older_copy_of_the_bucket() {
 
     let misconfigured = History { objects: copy.objects, ..owner };
     assert!(matches!(finish(Ownership::default().check(&misconfigured)), Err(TieringError::BucketBehind)));
+}
+
+#[test]
+fn a_broker_that_starts_on_a_copy_of_the_bucket_never_evicts() {
+    let owner = original();
+    let copy = original();
+    assert_eq!((finish(renew(&copy, 3)), finish(renew(&owner, 4))), (3, 4));
+
+    assert!(may_evict(&owner));
+    assert!(!may_evict(&History { objects: copy.objects, ..owner }));
+}
+
+fn confirmed() -> (History, Ownership) {
+    let owner = original();
+    let mut ownership = Ownership::default();
+    finish(renew(&owner, 1));
+    finish(ownership.check(&owner)).unwrap();
+
+    assert!(ownership.allows_eviction());
+    (owner, ownership)
+}
+
+/// Commits ten records of a new topic, whose root is in an object of its own. Stores `content` as that object.
+fn upload(history: &History, number: u8, content: Option<Bytes>) -> (TopicId, i32) {
+    let object = ObjectId { counter: number.into(), ..ObjectId::default() };
+    let root = Location {
+        object,
+        offset: 0,
+        len: intact_root().len() as u32,
+        checksum: crc_fast::crc32_iscsi(&intact_root()),
+    };
+    if let Some(content) = content {
+        finish(history.objects.bucket.put_object(&object_name(object), vec![content])).unwrap();
+    }
+
+    let topic = TopicId([number; 16]);
+    let head = RemoteHead { end: 10, root: Some(root), ..RemoteHead::empty(1, 0, 0) };
+    let mut image = history.image.borrow_mut();
+    image.apply(&Record::Topic { name: number.to_string().as_str().into(), id: topic });
+    image.apply(&Record::Partition { topic, index: 0, partition: Box::new(PartitionImage::new(&[1], &[DirId::ZERO])) });
+    image.apply(&Record::RemoteHead { topic, index: 0, head: Some(Box::new(head)) });
+    (topic, 0)
+}
+
+fn intact_root() -> Bytes {
+    Page::default().encode()
+}
+
+#[test]
+fn a_lost_root_is_reported_before_the_first_eviction() {
+    for content in [None, Some(Bytes::new()), Some(vec![7; intact_root().len()].into())] {
+        let (owner, _) = confirmed();
+        let keys = [upload(&owner, 1, Some(intact_root())), upload(&owner, 2, content)];
+
+        assert!(may_evict(&owner));
+        assert_eq!(keys.map(|key| owner.image().tiering().damage(key)), [None, Some(Damage { start: 0, end: 10 })]);
+    }
+}
+
+#[test]
+fn a_loss_that_cannot_be_reported_stops_eviction() {
+    let (owner, mut ownership) = confirmed();
+    upload(&owner, 1, None);
+
+    for has_controller in [false, false, true] {
+        owner.has_controller.set(has_controller);
+        drop(finish(ownership.check(&owner)));
+        assert_eq!(ownership.allows_eviction(), has_controller);
+    }
+}
+
+#[test]
+fn a_lost_lease_stops_eviction_without_the_controller() {
+    let (owner, mut ownership) = confirmed();
+    assert_eq!(finish(renew(&History { broker_epoch: 2, ..owner.clone() }, 1)), 1);
+
+    owner.has_controller.set(false);
+    assert!(finish(ownership.check(&owner)).is_err());
+    assert!(!ownership.allows_eviction());
 }

@@ -158,7 +158,7 @@ impl Partition {
     /// Evicts the records up to `last_offset` if the bucket has them all, and returns whether it does. Blocks on disk.
     pub(crate) fn evict_damaged(&self, last_offset: i64) -> bool {
         let is_rolled_back = self.shared().image().tiering().claim().is_some_and(|claim| claim.is_rolled_back);
-        if is_rolled_back || self.shared().pending.uploads.lock().has_ended {
+        if is_rolled_back || !self.shared().pending.uploads.lock().owns_bucket() {
             return false;
         }
 

@@ -41,19 +41,30 @@ pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringEr
     Ok(losses)
 }
 
-/// Reads the oldest root, and audits the bucket if that is lost. Rounds extend cached roots, so only the next sweep would
-/// notice an emptied bucket.
-pub async fn probe(host: &impl Host) -> Result<(), TieringError> {
-    let image = host.image();
+/// One root from each object that has any, oldest first. Leaves out the partitions with known damage.
+fn roots(image: &Image) -> Vec<Location> {
     let intact = image.tiering().heads().filter(|(key, _)| image.tiering().damage(**key).is_none());
+    let mut roots = Vec::from_iter(intact.filter_map(|(_, head)| head.root));
+    roots.sort_unstable();
+    roots.dedup_by_key(|root| root.object);
+    roots
+}
 
-    if let Some(root) = intact.filter_map(|(_, head)| head.root).min()
-        && host.has_leases()
-        && let Err(TieringError::Missing(_)) = host.objects().read(root, Some).await
-    {
-        report(host, &audit(host.objects(), &host.image()).await?).await?;
+/// Reads up to `limit` roots. Rounds extend cached roots, so only the next sweep would notice an emptied bucket.
+pub(crate) async fn has_lost_root(host: &impl Host, limit: usize) -> Result<bool, TieringError> {
+    let mut reads = stream::iter(roots(&host.image()))
+        .take(limit)
+        .map(|root| host.objects().read(root, Some))
+        .buffer_unordered(CONCURRENT_PARTITIONS);
+
+    while let Some(read) = reads.next().await {
+        match read {
+            Err(TieringError::Missing(_) | TieringError::Damaged(_)) => return Ok(true),
+            Ok(_) | Err(TieringError::Denied(_)) => {}
+            Err(error) => return Err(error),
+        }
     }
-    Ok(())
+    Ok(false)
 }
 
 /// An entry that stands for a whole manifest.

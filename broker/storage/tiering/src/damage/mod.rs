@@ -3,5 +3,6 @@
 mod locate;
 mod verify;
 
-pub use locate::{Losses, audit, describe, probe, report, report_failed_reads};
+pub(crate) use locate::has_lost_root;
+pub use locate::{Losses, audit, describe, report, report_failed_reads};
 pub use verify::Verifier;
