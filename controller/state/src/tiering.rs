@@ -39,9 +39,10 @@ pub(crate) fn decide(
         }
         (TieringCommand::OpenGeneration { generation }, Some(claim)) => {
             let next = Generation { number: claim.generation.number + 1, ..claim.generation };
-            if *generation == next && !claim.is_rolled_back {
+            // Opening the newest one again postpones the next.
+            if [claim.generation, next].contains(generation) && !claim.is_rolled_back {
                 draft.push(Record::BucketClaim(Box::new(BucketClaim {
-                    generation: next,
+                    generation: *generation,
                     opened_ms: cx.wall_ms,
                     ..claim
                 })));

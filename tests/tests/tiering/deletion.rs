@@ -11,8 +11,8 @@ use millrace_tests::raw::sample_batch;
 use rdkafka::producer::{BaseRecord, Producer};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start,
-    start_with, value, wait_erased, write,
+    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start, value,
+    wait_erased, write,
 };
 use crate::compaction::read_committed;
 
@@ -121,10 +121,33 @@ fn a_partition_without_a_leader_does_not_keep_the_deleted_records_of_others() ->
 }
 
 #[test]
+fn a_compaction_that_outlasts_many_generations_is_committed() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    let producer = producer(&cluster)?;
+    for number in 0..13_001 {
+        // Every object has overwritten records.
+        let key = if number % 100 == 0 { 0 } else { number };
+        producer
+            .send(BaseRecord::to(TOPIC).key(&key.to_string()).payload(&value(number)))
+            .map_err(|(error, _)| error)?;
+    }
+    producer.flush(TIMEOUT)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    // The pass writes two objects, and the second waits for 4 s. A generation lasts 0.5 s.
+    configure(&cluster, &["set", "cluster", "remote.log.manager.copy.max.bytes.per.second=2000000"])?;
+    configure(&cluster, &["set", "topic", TOPIC, "cleanup.policy=compact"])?;
+    wait_erased(&mut cluster, &bucket, &label(0))?;
+
+    assert_eq!(read_committed(&cluster, TOPIC, 0)?.len(), 12_871);
+    Ok(())
+}
+
+#[test]
 fn a_compaction_keeps_the_objects_that_it_does_not_change() -> Result<()> {
     const KEYS: i64 = 30_000;
-    // A sweep deletes the objects of a pass that outlasts its quarter of the deadline, as this one can on a busy machine.
-    let (bucket, mut cluster) = start_with(single_node(), &[("remote.log.erasure.deadline.ms", "40000")])?;
+    let (bucket, mut cluster) = start(single_node())?;
     cluster.create_topic(TOPIC, 1, 1, &[("cleanup.policy", "compact")])?;
     let producer = producer(&cluster)?;
     let send = |key: i64, number: i64| {

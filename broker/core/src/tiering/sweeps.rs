@@ -14,11 +14,13 @@ pub async fn run(cx: Context) {
     let interval = cx.upload_interval();
     let generation = Duration::from_millis(cx.tiering.settings().generation_ms().unsigned_abs());
     let mut backoff = Backoff::new(interval.min(generation), generation);
+    let mut swept_generation = None;
 
     loop {
         // A broker that restarts often must still sweep.
         sleep(backoff.next_delay()).await;
-        let claim = cx.open_claim().filter(|_| cx.maintains_bucket());
+        // A compaction that postpones the next generation may still read objects that no snapshot needs.
+        let claim = cx.open_claim().filter(|claim| cx.maintains_bucket() && Some(claim.generation) != swept_generation);
         let Some(claim) = claim else {
             backoff.reset();
             continue;
@@ -43,7 +45,7 @@ pub async fn run(cx: Context) {
         cx.tiering.status.clear(Activity::Sweep);
         cx.tiering.sweep_ms.store(cx.now_ms(), Ordering::Relaxed);
         backoff.reset();
-        sleep(generation).await;
+        swept_generation = Some(claim.generation);
     }
 }
 

@@ -105,6 +105,7 @@ async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
     }
     commit(cx, &cx.tiering.uploader.head_changes(&cx.image(), cx.now_ms())).await?;
 
+    cx.tiering.uploader.keep_generation_open(cx).await?;
     let Some(generation) = state.ownership.check(cx).await? else { return Ok(Next::AfterClaim) };
     cx.broker.replicas.resume_uploads();
 

@@ -12,6 +12,7 @@ use crate::format::{CHUNK, DATA_FOLDER, Page, SNAPSHOT_FOLDER, parse_object_name
 use crate::object_set::ObjectSet;
 use crate::objects::Objects;
 use crate::settings::Settings;
+use crate::snapshots::Snapshot;
 use crate::{claim, snapshots};
 
 const CONCURRENT_PAGES: usize = 16;
@@ -97,12 +98,7 @@ pub async fn run(
         bucket.remove_interrupted(folder, now_ms - settings.generation_ms()).await?;
     }
 
-    // The snapshots of an earlier incarnation may follow the one that was restored, so they prove nothing.
-    let oldest = snapshots::list(bucket).await?.first().copied();
-    let Some(oldest) = oldest.filter(|oldest| oldest.incarnation == claim.generation.incarnation) else {
-        return Ok(Swept::default());
-    };
-    let snapshot = snapshots::read(bucket, oldest).await?;
+    let Some(snapshot) = oldest_snapshot(objects, claim).await? else { return Ok(Swept::default()) };
     let open = snapshot.generation.oldest_open();
     let marks = mark(objects, snapshot.roots).await?;
 
@@ -117,6 +113,21 @@ pub async fn run(
         bucket.delete_objects(names).await?;
     }
     Ok(Swept { deleted_objects, damage: marks.damage.clone() })
+}
+
+/// `None` if it is of an earlier incarnation. Such a snapshot may follow the one that was restored, so it proves nothing.
+async fn oldest_snapshot(objects: &Objects, claim: BucketClaim) -> Result<Option<Snapshot>, TieringError> {
+    let mut expired = None;
+    loop {
+        let oldest = snapshots::list(&*objects.bucket).await?.first().copied();
+        let Some(id) = oldest.filter(|id| id.incarnation == claim.generation.incarnation) else { return Ok(None) };
+
+        match snapshots::read(&*objects.bucket, id).await {
+            // It has expired since the listing.
+            Err(TieringError::Missing(_)) if expired < oldest => expired = oldest,
+            read => return read.map(Some),
+        }
+    }
 }
 
 fn is_unused(name: &str, open: Generation, marks: &Marks) -> bool {

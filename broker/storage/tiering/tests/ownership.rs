@@ -16,7 +16,8 @@ use millrace_metadata::{ApiError, DirId, ErrorCode, Image, PartitionImage, Recor
 use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
 use millrace_tiering::format::{Page, object_name};
 use millrace_tiering::ownership::Ownership;
-use millrace_tiering::{Host, Objects, PageCache, Settings, TieringError, lease};
+use millrace_tiering::snapshots::{self, Snapshot};
+use millrace_tiering::{Host, Objects, PageCache, Settings, TieringError, lease, sweep};
 use proptest::prelude::*;
 
 /// Lets other work run before each request.
@@ -297,4 +298,23 @@ fn a_lost_lease_stops_eviction_without_the_controller() {
     owner.has_controller.set(false);
     assert!(finish(ownership.check(&owner)).is_err());
     assert!(!ownership.allows_eviction());
+}
+
+#[test]
+fn a_snapshot_that_expires_during_a_sweep_is_no_damage() {
+    for steps in 0..6 {
+        let owner = original();
+        let bucket = &*owner.objects.bucket;
+        let snapshot = Snapshot::of(&owner.image(), Bytes::new()).unwrap();
+        let ids = [1, 2].map(|index| finish(snapshots::write(bucket, &snapshot, index, 0)).unwrap());
+
+        let settings = owner.settings();
+        let sweep = sweep::run(&owner.objects, CLAIM, &settings, 0).map(|swept| swept.is_ok()).boxed_local().shared();
+        for _ in 0..steps {
+            sweep.clone().now_or_never();
+        }
+        finish(bucket.delete_objects(vec![format!("snapshots/{}", ids[0])])).unwrap();
+        assert!(finish(sweep), "{steps}");
+        assert_eq!(finish(snapshots::list(bucket)).unwrap(), ids[1..]);
+    }
 }

@@ -255,6 +255,7 @@ impl Context {
             settings.erasure_deadline_ms = i64::MAX;
         }
         loop {
+            self.uploader.keep_generation_open(self).await?;
             let mut ownership = self.ownership.get();
             let checked = ownership.check(self).await;
             self.ownership.set(ownership);

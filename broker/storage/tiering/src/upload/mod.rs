@@ -4,6 +4,7 @@ mod budget;
 mod buffers;
 mod compaction;
 mod draft;
+mod jobs;
 mod local;
 mod merge;
 mod output;

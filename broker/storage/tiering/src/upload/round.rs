@@ -8,19 +8,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::{StreamExt, stream};
 use millrace_log::PartitionKey;
 use millrace_metadata::Image;
-use millrace_metadata::tiering::{Generation, HeadUpdate, NO_HEAD, RemoteHead};
+use millrace_metadata::tiering::{Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
 use millrace_replica::{Partition, ReplicaManager};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::buffers::Buffers;
 use super::compaction::{Compaction, Finished};
+use super::jobs::Jobs;
 use super::output::{Ids, Output, SharedObjects};
 use super::plan::{Deferred, Pending, Planned, Planner, empty_commit};
 use super::replacement::{Replaced, Replacement};
 use super::update::Updates;
 use crate::claim;
 use crate::error::{Cause, TieringError};
+use crate::host::Host;
 use crate::objects::Objects;
 use crate::settings::Settings;
 use crate::status::{Activity, Status};
@@ -31,7 +33,7 @@ const CONCURRENT_UPDATES: usize = 32;
 /// The result of a round. Its objects are in the bucket.
 #[derive(Debug, Default)]
 pub struct Round {
-    /// For [`millrace_metadata::tiering::TieringCommand::Commit`].
+    /// For [`TieringCommand::Commit`].
     pub updates: Vec<HeadUpdate>,
     /// The next round has work as soon as this one is committed.
     pub has_more: bool,
@@ -42,6 +44,7 @@ pub struct Uploader {
     replicas: Arc<ReplicaManager>,
     status: Arc<Status>,
     ids: Ids,
+    jobs: Jobs,
     /// Compactions that wait for the next round.
     compacted: Mutex<BTreeMap<PartitionKey, Finished>>,
     /// Likewise, the replacements of damaged manifests.
@@ -58,6 +61,7 @@ impl Uploader {
             replicas,
             status,
             ids: Ids::new(writer),
+            jobs: Jobs::default(),
             compacted: Mutex::default(),
             replaced: Mutex::default(),
             repairs: Mutex::default(),
@@ -95,6 +99,23 @@ impl Uploader {
             updates.push(HeadUpdate { head, ..empty_commit(partition.key(), leader_epoch, expected) });
         }
         updates
+    }
+
+    /// Postpones the next generation, if that would close the one of a compaction or a replacement. Call it before the
+    /// check of the ownership, which opens generations.
+    pub async fn keep_generation_open(&self, host: &impl Host) -> Result<(), TieringError> {
+        let Some(claim) = host.image().tiering().claim() else { return Ok(()) };
+        let oldest = claim.generation.oldest_open();
+        let is_needed = self.jobs.contains(oldest)
+            || self.compacted.lock().values().any(|done| done.generation == oldest)
+            || self.replaced.lock().values().any(|done| done.generation == oldest);
+
+        let settings = host.settings();
+        let is_due = settings.has_elapsed(settings.generation_ms() / 4, claim.opened_ms, host.now_ms());
+        if is_needed && is_due && oldest < claim.generation && !claim.is_rolled_back {
+            host.submit(TieringCommand::OpenGeneration { generation: claim.generation }).await?;
+        }
+        Ok(())
     }
 
     /// Writes the objects for everything that is due. `now_ms` is wall-clock time. Blocks on disk.
@@ -191,6 +212,7 @@ impl Uploader {
     /// Uploads the partitions again whose manifests are damaged, as far as the logs allow it; the next round commits them.
     /// Returns their number. Blocks on disk.
     pub async fn replace_damaged(&self, generation: Generation, settings: &Settings, now_ms: i64) -> usize {
+        let _job = self.jobs.begin(generation);
         let mut count = 0;
         let mut waiting_bytes: usize = self.replaced.lock().values().map(|done| done.written.memory_bytes()).sum();
 
@@ -257,6 +279,7 @@ impl Uploader {
         settings: &Settings,
         now_ms: i64,
     ) -> bool {
+        let _job = self.jobs.begin(generation);
         let key = compaction.key();
         let result = compaction.run(self.output(&Buffers::default(), generation, settings), now_ms).await;
         self.status.record(Activity::Compaction(key), &result, now_ms);
