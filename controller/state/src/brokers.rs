@@ -12,7 +12,7 @@ use crate::configs::init_cluster_min_isr;
 use crate::draft::elr_enabled;
 use crate::election::sweep;
 use crate::features::supports;
-use crate::{Cx, Defaults, Draft, maintenance, operations};
+use crate::{Cx, Defaults, Draft, disable_tiering, maintenance, operations};
 
 /// Registers a new incarnation or amends the current one. A new incarnation stays fenced until a heartbeat shows that
 /// it has caught up.
@@ -203,6 +203,7 @@ pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> 
     operations::release_broker(draft, id, defaults);
     maintenance::release_broker(draft, id);
     draft.push(Record::UnregisterBroker { id, epoch: broker.epoch });
+    disable_tiering::release_broker(draft, defaults);
     Ok(())
 }
 

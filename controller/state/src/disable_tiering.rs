@@ -72,6 +72,16 @@ pub(crate) fn report(draft: &mut Draft, key: (TopicId, i32), mut start: LocalSta
     }
 }
 
+/// Takes the steps that have waited for a broker which is now unregistered.
+pub(crate) fn release_broker(draft: &mut Draft, defaults: &Defaults) {
+    let image = draft.image().clone();
+    for topic in image.tiering().disabling().filter_map(|id| image.topic_by_id(id)) {
+        for key in keys(topic) {
+            advance(draft, key, defaults);
+        }
+    }
+}
+
 /// Removes the heads of each topic that no longer needs the bucket.
 pub(crate) fn finish(draft: &mut Draft) {
     let image = draft.image();
@@ -137,7 +147,7 @@ fn choose_final_start(image: &Image, key: (TopicId, i32)) -> Option<i64> {
 }
 
 /// The reports of the ISR, once all replicas have reported in this partition epoch. One outside the ISR reports only if
-/// it must discard its log, and is not awaited if a reassignment removes it.
+/// it must discard its log, and is awaited until its broker is unregistered.
 fn current_starts(image: &Image, key: (TopicId, i32)) -> Option<Vec<LocalStart>> {
     let partition = image.partition_by_id(key)?;
     let mut starts = Vec::new();
@@ -147,7 +157,7 @@ fn current_starts(image: &Image, key: (TopicId, i32)) -> Option<Vec<LocalStart>>
         let start = start.filter(|start| start.partition_epoch == partition.partition_epoch);
         if partition.isr.contains(node) {
             starts.push(start?);
-        } else if start.is_none() && !partition.removing.contains(node) {
+        } else if start.is_none() && image.broker(*node).is_some() {
             return None;
         }
     }

@@ -211,11 +211,11 @@ impl<'a> ChangeBuilder<'a> {
         self.removing.clear();
     }
 
-    /// Whether tiering is being disabled, and the `staying` ISR may lack records of a member that leaves.
+    /// Whether tiering is being disabled, and the `staying` ISR may lack records of a replica that is removed.
     fn may_remove_history(&self, staying: &Nodes) -> bool {
         let key = (self.topic.id, self.index);
         let tiering = self.image.tiering();
-        if !tiering.is_disabling(&key.0) || tiering.head(key).is_none() || staying.len() == self.isr.len() {
+        if !tiering.is_disabling(&key.0) || tiering.head(key).is_none() || self.removing.is_empty() {
             return false;
         }
 

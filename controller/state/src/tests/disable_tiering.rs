@@ -119,8 +119,7 @@ fn a_reassignment_keeps_the_only_history_until_it_is_copied_or_tiering_is_on_aga
     for is_cancelled in [false, true] {
         let mut cluster = disabling();
         reassign(&mut cluster, "t", Some(&[2])).unwrap();
-        cluster.fence(3);
-        report_all(&mut cluster, [10, 90]);
+        report_all(&mut cluster, [10, 90, 90]);
         assert_eq!(cluster.partition("t").replicas.len(), 3);
 
         if is_cancelled {
@@ -130,6 +129,20 @@ fn a_reassignment_keeps_the_only_history_until_it_is_copied_or_tiering_is_on_aga
         }
         assert_eq!((offsets(&cluster), &cluster.partition("t").replicas[..]), (10..100, &[2][..]));
     }
+}
+
+#[test]
+fn a_reassignment_gives_up_a_stopped_replica_only_once_its_broker_is_unregistered() {
+    let mut cluster = disabling();
+    cluster.fence(3);
+    reassign(&mut cluster, "t", Some(&[1, 2])).unwrap();
+    report_all(&mut cluster, [90, 90]);
+    assert_eq!((offsets(&cluster), cluster.partition("t").replicas.len()), (0..100, 3));
+
+    cluster.run(&Command::UnregisterBroker { broker: 3 });
+    assert_eq!((offsets(&cluster), cluster.partition("t").replicas.len()), (90..100, 2));
+    report_all(&mut cluster, [90, 90]);
+    assert_eq!(head(&cluster, "t"), None);
 }
 
 #[test]

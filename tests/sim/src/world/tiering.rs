@@ -131,6 +131,10 @@ impl World {
                     .is_some_and(|it| matches!(it.phase, Phase::Registered(epoch) if epoch == broker.epoch));
                 let is_in_sync = entry.image.partition_by_id(tp).is_some_and(|known| known.isr.contains(&broker.id));
                 let Some(replica) = node.replica(tp).filter(|_| is_current && is_in_sync) else { continue };
+                // An unclean leader that lacks uploaded records discards its log in any case.
+                if !replica.is_leader() && !replica.is_follower() {
+                    continue;
+                }
 
                 let config = replica.log().config();
                 let retention = RemoteConfig { is_enabled: true, ..config.remote }.local_retention(config.retention());
