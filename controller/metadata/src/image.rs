@@ -381,13 +381,7 @@ impl Image {
                     }
                 }
             }
-            Record::UnregisterBroker { id, epoch } => {
-                if self.brokers.get(id).is_some_and(|b| b.epoch == *epoch) {
-                    self.brokers.remove(id);
-                    Arc::make_mut(&mut self.drained).retain(|holder| holder.broker != *id);
-                    Arc::make_mut(&mut self.configurations).remove_report(*id);
-                }
-            }
+            Record::UnregisterBroker { id, epoch } => self.unregister_broker(*id, *epoch),
             Record::Topic { name, id } => self.add_topic(name, *id),
             Record::Partition { topic, index, partition } => self.add_partition(topic, *index, partition),
             Record::PartitionChange { topic, index, delta } => self.change_partition(*topic, *index, delta),
@@ -445,6 +439,14 @@ impl Image {
             }
             Record::RemoveLink { name } => _ = Arc::make_mut(&mut self.links).remove(name),
             Record::TopicCopy { topic, copy } => self.set_copy(topic, copy.as_deref()),
+        }
+    }
+
+    fn unregister_broker(&mut self, id: NodeId, epoch: i64) {
+        if self.brokers.get(&id).is_some_and(|broker| broker.epoch == epoch) {
+            self.brokers.remove(&id);
+            Arc::make_mut(&mut self.drained).retain(|holder| holder.broker != id);
+            Arc::make_mut(&mut self.configurations).remove_report(id);
         }
     }
 

@@ -32,7 +32,8 @@ async fn pause() {
     std::future::poll_fn(|cx| {
         cx.waker().wake_by_ref();
         if std::mem::replace(&mut has_paused, true) { Poll::Ready(()) } else { Poll::Pending }
-    }).await;
+    })
+    .await;
 }
 
 fn finish<T>(work: impl Future<Output = T>) -> T {
