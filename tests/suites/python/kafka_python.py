@@ -11,6 +11,7 @@ GROUP = f"kafka-python-group-{SUFFIX}"
 COMPRESSIONS = (None, "gzip", "snappy", "lz4", "zstd")
 PER_COMPRESSION = 40
 TOTAL = PER_COMPRESSION * len(COMPRESSIONS)
+CONSUME_TIMEOUT_S = 40
 admin = KafkaAdminClient(bootstrap_servers=ADDRESS)
 
 
@@ -42,11 +43,12 @@ def consume_in_group():
     records = []
 
     def poll():
-        for batch in consumer.poll(300).values():
+        # kafka-python 3.0.12 can lose its assignment if a poll times out during a join, so one poll spans the join.
+        for batch in consumer.poll(CONSUME_TIMEOUT_S * 1000).values():
             records.extend(batch)
         return len(records) >= TOTAL
 
-    eventually(f"{TOTAL} records", poll, 40)
+    eventually(f"{TOTAL} records", poll, CONSUME_TIMEOUT_S)
     assert len({r.key for r in records}) == TOTAL
     assert all(r.value == r.key * 30 for r in records)
     assert list(records[0].headers) == [("h", b"\xff\x00")], records[0].headers
