@@ -22,7 +22,12 @@ def converting(deserializer=None, serializer=None, **table):
 def parquet_file(bucket):
     [(key, body)] = objects(bucket, "data/").items()
     assert key.endswith(".parquet")
-    return pyarrow.parquet.ParquetFile(pyarrow.BufferReader(body))
+
+    # An Arrow thread may release the buffer after read() returns. Releasing Python's bytes takes the GIL, which aborts
+    # the process if the interpreter is exiting, so read from a copy that Arrow owns.
+    copy = pyarrow.BufferOutputStream()
+    copy.write(body)
+    return pyarrow.parquet.ParquetFile(pyarrow.BufferReader(copy.getvalue()))
 
 
 def test_an_inferred_schema_keeps_every_value():
