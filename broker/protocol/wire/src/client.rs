@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, ToSocketAddrs};
@@ -185,10 +185,18 @@ pub async fn read_frame(reader: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, 
     if is_tls_alert(size) {
         return Err(ClientError::SpeaksTls);
     }
-    let length = usize::try_from(size).ok().filter(|length| *length <= MAX_RESPONSE_BYTES);
-    let mut frame = vec![0; length.ok_or_else(|| ClientError::Protocol(format!("a frame of {size} bytes")))?];
-    reader.read_exact(&mut frame).await?;
-    Ok(frame.into())
+    let Ok(length @ ..=MAX_RESPONSE_BYTES) = usize::try_from(size) else {
+        return Err(ClientError::Protocol(format!("a frame of {size} bytes")));
+    };
+
+    // jemalloc zeroes a large buffer by returning its pages to the system, and each page then faults.
+    let mut frame = Vec::with_capacity(length).limit(length);
+    while frame.has_remaining_mut() {
+        if reader.read_buf(&mut frame).await? == 0 {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "early eof").into());
+        }
+    }
+    Ok(frame.into_inner().into())
 }
 
 /// The highest version of `R` that both sides support, given the broker's version range for each API key.
@@ -208,3 +216,30 @@ pub async fn within<F: Future>(timeout: Duration, future: F) -> Result<F::Output
 
 #[doc(hidden)]
 pub use crate::compat::in_client::*;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn frames_arrive_in_any_pieces() {
+        let bytes = b"\0\0\0\x03one\0\0\0\0\0\0\0\x05three\0\0\0\x09short";
+        for split in 0..bytes.len() {
+            let mut reader = AsyncReadExt::chain(&bytes[..split], &bytes[split..]);
+            for expected in ["one", "", "three"] {
+                assert_eq!(read_frame(&mut reader).await.unwrap(), expected);
+            }
+
+            let truncated = read_frame(&mut reader).await;
+            assert!(matches!(truncated, Err(ClientError::Io(error)) if error.kind() == io::ErrorKind::UnexpectedEof));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_negative_or_excessive_size_is_refused() {
+        for size in [u32::MAX, MAX_RESPONSE_BYTES as u32 + 1] {
+            let frame = read_frame(&mut &size.to_be_bytes()[..]).await;
+            assert!(matches!(frame, Err(ClientError::Protocol(_))), "{size}");
+        }
+    }
+}
