@@ -127,6 +127,31 @@ def test_the_cached_checkout_rebuilds_exactly_what_has_changed():
         assert it.build_as_ci()[0] == it.printed("first", feature="true")
 
 
+def test_an_interrupted_build_leaves_no_stale_object():
+    def inlined(number):
+        source = f"mod inner {{ pub fn number() -> u32 {{ std::hint::black_box({number}) }} }}\n"
+        return {"src/lib.rs": source + "pub fn word() -> String { inner::number().to_string() }\n"}
+
+    with project() as it:
+        optimized = {"CARGO_PROFILE_DEV_OPT_LEVEL": "1", "CARGO_INCREMENTAL": "1"}
+        it.commit(inlined(1))
+        assert it.build_as_ci(**optimized)[0] == it.printed("1")
+
+        debug = it.root / "cache/checkout/target/debug"
+        earlier = set(debug.glob("incremental/*/*/"))
+        it.commit(inlined(2))
+        it.build_as_ci(**optimized)
+
+        # What remains if rustc is killed just before it finishes its session.
+        sessions = set(debug.glob("incremental/*/*/")) - earlier
+        assert sessions and all(session.exists() for session in earlier)
+        for session in sessions:
+            session.rename(session.with_name(session.name.rsplit("-", 1)[0] + "-working"))
+        it.run(debug, "rm -r .fingerprint/millrace-sample-*")
+
+        assert it.build_as_ci(**optimized)[0] == it.printed("2")
+
+
 def test_the_cached_checkout_keeps_no_removed_file_or_program():
     with project() as it:
         it.commit({"src/bin/extra.rs": "fn main() {}\n"})
