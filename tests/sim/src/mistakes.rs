@@ -8,7 +8,7 @@ use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
 use crate::plan::{
     CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Peer, Plan, Planned, REGISTRY_SEEDS,
-    TIERED_SEEDS, TRANSACTIONAL_SEEDS, TieringMode,
+    Relation, TIERED_SEEDS, TRANSACTIONAL_SEEDS, TieringMode,
 };
 use crate::promises::LEADS_DELETED;
 use crate::run::{run, run_plan};
@@ -96,6 +96,12 @@ fn turning_tiering_off_with_the_shortest_log_is_detected() {
     assert_plan_breaks(TIERED_SEEDS, Mutation::RetainsNothingLocally, uploads::KEEPS_LOCAL, |seed| {
         of_three(seed, 1, &[]).with_tiering_turned_off()
     });
+}
+
+#[test]
+fn a_clone_that_ignores_the_lease_is_detected() {
+    let clone = Planned { at_ms: 1_500, fault: Fault::SecondCluster(Relation::Clone) };
+    assert_rule_breaks(TIERED_SEEDS, Mutation::CloneIgnoresLease, manifest::READABLE, &[clone]);
 }
 
 /// The checker excuses only the tombstones after the uploaded records.

@@ -68,6 +68,8 @@ pub enum Mutation {
     IgnoresAppendCondition,
     /// A replica evicts up to its high watermark.
     EvictsBeforeUpload,
+    /// A clone writes snapshots without the lease, like release 0.3.0.
+    CloneIgnoresLease,
     /// A leader commits a head although a PUT has failed.
     IgnoresFailedPut,
     /// A sweep keeps only what the newest snapshot reaches.

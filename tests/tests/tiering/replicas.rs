@@ -12,7 +12,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    COPIED, TIMEOUT, TOPIC, check, client, files_with, label, single_node, start, value, wait_logged, write,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, set_on, single_node, start, start_with, value,
+    wait_logged, write,
 };
 
 /// The base offset of the record `number`, which has the sequence number 0.
@@ -74,7 +75,8 @@ fn an_unclean_election_loses_nothing_that_was_uploaded() -> Result<()> {
 
 /// A stopped node with 3,000 uploaded records, one of which is damaged on its disk.
 fn with_damaged_record() -> Result<(Dir, Cluster)> {
-    let (bucket, mut cluster) = start(single_node())?;
+    // A refresh would read the record, and so find the damage early.
+    let (bucket, mut cluster) = start_with(single_node(), &[("remote.log.erasure.deadline.ms", "86400000")])?;
     cluster.create_topic(TOPIC, 1, 1, &COPIED)?;
     write(&cluster, TOPIC, 0..3_000)?;
     cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
@@ -97,13 +99,31 @@ fn damage_on_the_disk_evicts_nothing_while_the_bucket_is_not_verified() -> Resul
     let (bucket, mut cluster) = with_damaged_record()?;
     fs::remove_dir_all(bucket.path())?;
     cluster.start_node(1)?;
+    check_keeps_damaged(&mut cluster)
+}
 
-    let consumer: BaseConsumer = client(&cluster).set("group.id", "unused").create()?;
+#[test]
+fn damage_on_the_disk_evicts_nothing_once_the_bucket_has_lost_the_claim() -> Result<()> {
+    let (bucket, mut cluster) = with_damaged_record()?;
+    set_on(&mut cluster, 1, "log.scrub.bytes.per.second", "0")?;
+    cluster.start_node(1)?;
+    cluster.create_topic("evicted", 1, 1, &EVICTED)?;
+    write(&cluster, "evicted", 0..1)?;
+    cluster.wait_evicted("evicted", 0, TIMEOUT)?;
+
+    fs::remove_dir_all(bucket.path().join("claims"))?;
+    wait_logged(&mut cluster, "failed to upload to the bucket: the bucket lacks this cluster's claim")?;
+    check_keeps_damaged(&mut cluster)
+}
+
+/// Reads the damaged record, and checks that the intact ones before it stay on the disk.
+fn check_keeps_damaged(cluster: &mut Cluster) -> Result<()> {
+    let consumer: BaseConsumer = client(cluster).set("group.id", "unused").create()?;
     let mut assignment = TopicPartitionList::new();
     assignment.add_partition_offset(TOPIC, 0, Offset::Offset(1_000))?;
     consumer.assign(&assignment)?;
 
-    wait_logged(&mut cluster, "No other replica has these records")?;
+    wait_logged(cluster, "No other replica has these records")?;
     assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
     Ok(())
 }

@@ -2,10 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use millrace_metadata::tiering::BucketClaim;
 use millrace_tasks::Backoff;
-use millrace_tiering::sweep::{self, Swept};
-use millrace_tiering::{Activity, Host, TieringError, claim, damage};
+use millrace_tiering::{Activity, Host, TieringError, sweep};
 use tokio::time::{Duration, sleep};
 
 use super::context::Context;
@@ -26,9 +24,11 @@ pub async fn run(cx: Context) {
             continue;
         };
 
-        let result = cx.run(async move |cx| audit_and_sweep(cx, claim).await).await;
+        let result = cx.run(async move |cx| sweep::audit_and_run(cx, claim).await).await;
         let swept = match result {
             Ok(swept) => swept,
+            // The rounds report a lost lease.
+            Err(TieringError::Interrupted | TieringError::AwaitsTakeover) => continue,
             Err(error) => {
                 cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
                 continue;
@@ -47,13 +47,4 @@ pub async fn run(cx: Context) {
         backoff.reset();
         swept_generation = Some(claim.generation);
     }
-}
-
-async fn audit_and_sweep(cx: &Context, claim: BucketClaim) -> Result<Swept, TieringError> {
-    if cx.has_leases() {
-        // In a wrong bucket, everything is missing.
-        claim::verify(&*cx.objects().bucket, claim).await?;
-        damage::report(cx, &damage::audit(cx.objects(), &cx.image()).await?).await?;
-    }
-    sweep::run(cx.objects(), claim, &cx.settings(), cx.now_ms()).await
 }

@@ -43,7 +43,9 @@ pub async fn run(cx: Context) {
         forget_stale_failures(&cx);
         let may_evict =
             state.ownership.allows_eviction() && (result.is_ok() || !cx.tiering.status.has_unreported_damage());
-        if let Some(eviction) = eviction(&result).filter(|_| may_evict) {
+        if !may_evict {
+            cx.broker.replicas.suspend_eviction();
+        } else if let Some(eviction) = eviction(&result) {
             cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
         }
         cx.tiering.status.record(Activity::Round, &result, cx.now_ms());
@@ -106,7 +108,7 @@ async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
     commit(cx, &cx.tiering.uploader.head_changes(&cx.image(), cx.now_ms())).await?;
 
     cx.tiering.uploader.keep_generation_open(cx).await?;
-    let Some(generation) = state.ownership.check(cx).await? else { return Ok(Next::AfterClaim) };
+    let Some(generation) = state.ownership.check(cx, &cx.tiering.status).await? else { return Ok(Next::AfterClaim) };
     cx.broker.replicas.resume_uploads();
 
     let mut settings = cx.settings();
@@ -149,7 +151,9 @@ fn forget_stale_failures(cx: &Context) {
     let now_ms = cx.now_ms();
 
     cx.tiering.status.retain(|activity, failure| {
-        let Some(key) = activity.partition() else { return activity == Activity::Round || cx.maintains_bucket() };
+        let Some(key) = activity.partition() else {
+            return matches!(activity, Activity::Round | Activity::Eviction) || cx.maintains_bucket();
+        };
         let is_leaderless = image.partition_by_id(key).is_some_and(|known| !known.has_leader());
         if is_leaderless && matches!(activity, Activity::Upload(_) | Activity::Refresh(_)) {
             return cx.maintains_bucket();

@@ -17,7 +17,7 @@ pub(crate) struct Seed {
 /// What eviction and cleaning must know of this broker's uploads.
 #[derive(Default)]
 pub(crate) struct UploadState {
-    /// When it last applied the local retention, in ms since 1970.
+    /// When it last applied the local retention, in ms since 1970. `None` while the bucket is not verified.
     pub evicted_ms: Option<i64>,
     /// Manifests that the bucket has lost. While one is committed, the disks may have the only copy of its records.
     pub lost_manifests: BTreeMap<PartitionKey, Location>,

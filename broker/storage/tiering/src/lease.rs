@@ -116,6 +116,12 @@ pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<(Optio
     }
 }
 
+/// Succeeds if the bucket's newest claim and lease are of this history.
+pub(crate) async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+    claim::verify(&*host.objects().bucket, claim).await?;
+    check(host, claim).await.map(drop)
+}
+
 /// Returns a lease that the bucket has accepted, and that is no older than the current one.
 async fn store(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, TieringError> {
     let (lease, stored) = check(host, claim).await?;

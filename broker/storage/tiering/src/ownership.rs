@@ -6,6 +6,7 @@ use millrace_metadata::tiering::{BucketClaim, Generation, TieringCommand};
 use crate::error::TieringError;
 use crate::format::DATA_FOLDER;
 use crate::host::Host;
+use crate::status::{Activity, Status};
 use crate::{claim, damage, lease};
 
 /// What one broker process has verified.
@@ -22,17 +23,17 @@ impl Ownership {
     }
 
     /// Returns the generation for new objects, or `None` while the bucket is being claimed.
-    pub async fn check(&mut self, host: &impl Host) -> Result<Option<Generation>, TieringError> {
+    pub async fn check(&mut self, host: &impl Host, status: &Status) -> Result<Option<Generation>, TieringError> {
         let verified = verify(host).await;
         match &verified {
-            Ok(Some(claim)) => self.confirm(host, *claim).await?,
-            Err(TieringError::Bucket(_) | TieringError::Denied(_)) => {}
+            Ok(Some(claim)) => self.confirm(host, *claim, status).await?,
+            Err(TieringError::Bucket(_)) => {}
             Ok(None) | Err(_) => self.is_confirmed = false,
         }
         Ok(verified?.map(|claim| claim.generation))
     }
 
-    async fn confirm(&mut self, host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+    async fn confirm(&mut self, host: &impl Host, claim: BucketClaim, status: &Status) -> Result<(), TieringError> {
         if !self.is_confirmed && !lease::confirm(host, claim).await? {
             return Ok(());
         }
@@ -40,14 +41,24 @@ impl Ownership {
         if host.has_leases() {
             // This broker's last run may have uploaded to another copy of the bucket.
             let limit = if self.is_confirmed { 1 } else { usize::MAX };
-            // A failed read must not stop the uploads.
-            let Ok(is_lost) = damage::has_lost_root(host, limit).await else { return Ok(()) };
-            if is_lost {
-                self.is_confirmed = false;
-                damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+            match damage::has_lost_root(host, limit).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    self.is_confirmed = false;
+                    damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+                }
+                // A nearly full disk evicts during an outage.
+                Err(TieringError::Bucket(_)) if self.is_confirmed => {}
+                // S3 also denies reads of archived objects, and of those whose KMS key is gone. The uploads continue.
+                Err(error) => {
+                    self.is_confirmed = false;
+                    status.fail(Activity::Eviction, &error, host.now_ms());
+                    return Ok(());
+                }
             }
         }
 
+        status.clear(Activity::Eviction);
         self.is_confirmed = true;
         Ok(())
     }

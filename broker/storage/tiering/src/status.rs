@@ -24,12 +24,14 @@ pub enum Activity {
     Read(PartitionKey),
     /// Reads the offsets that the metadata lists as damaged.
     Verification(PartitionKey),
+    /// Reads the roots, without which the broker evicts nothing.
+    Eviction,
 }
 
 impl Activity {
     pub fn partition(self) -> Option<PartitionKey> {
         match self {
-            Activity::Round | Activity::Snapshot | Activity::Sweep => None,
+            Activity::Round | Activity::Snapshot | Activity::Sweep | Activity::Eviction => None,
             Activity::Upload(key)
             | Activity::Refresh(key)
             | Activity::Compaction(key)
@@ -49,7 +51,7 @@ impl Activity {
             Activity::Compaction(_) => "compaction",
             Activity::Retention(_) => "retention",
             Activity::Rebuild(_) => "rebuild",
-            Activity::Read(_) | Activity::Refresh(_) | Activity::Verification(_) => "read",
+            Activity::Read(_) | Activity::Refresh(_) | Activity::Verification(_) | Activity::Eviction => "read",
         }
     }
 
@@ -59,6 +61,7 @@ impl Activity {
             Activity::Round | Activity::Upload(_) => "upload to the bucket",
             Activity::Snapshot => "write a complete snapshot to the bucket",
             Activity::Sweep => "delete unused objects from the bucket",
+            Activity::Eviction => "read the index in the bucket, which eviction requires",
             Activity::Compaction(_) => "compact uploaded records",
             Activity::Retention(_) => "apply retention to uploaded records",
             Activity::Rebuild(_) => "start a replica from the bucket",

@@ -9,11 +9,12 @@ use millrace_metadata::tiering::{BucketClaim, Generation, Location, ObjectId};
 
 use crate::error::{Cause, TieringError};
 use crate::format::{CHUNK, DATA_FOLDER, Page, SNAPSHOT_FOLDER, parse_object_name};
+use crate::host::Host;
 use crate::object_set::ObjectSet;
 use crate::objects::Objects;
 use crate::settings::Settings;
 use crate::snapshots::Snapshot;
-use crate::{claim, snapshots};
+use crate::{claim, damage, lease, snapshots};
 
 const CONCURRENT_PAGES: usize = 16;
 /// S3's limit for one request.
@@ -85,7 +86,18 @@ pub struct Swept {
     pub damage: Option<TieringError>,
 }
 
-/// `now_ms` is wall-clock time.
+/// Reports the missing objects, and deletes the unused ones.
+pub async fn audit_and_run(host: &impl Host, claim: BucketClaim) -> Result<Swept, TieringError> {
+    // A copy that was rolled back needs objects that the later snapshots do not reach. In a wrong bucket, everything is missing.
+    lease::check_owner(host, claim).await?;
+
+    if host.has_leases() {
+        damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+    }
+    run(host.objects(), claim, &host.settings(), host.now_ms()).await
+}
+
+/// The caller has checked that the snapshots are of its own history. `now_ms` is wall-clock time.
 pub async fn run(
     objects: &Objects,
     claim: BucketClaim,

@@ -29,7 +29,7 @@ impl Plan {
         let newest = claim::newest_incarnation(bucket).await?;
         let is_new = claim.generation.number == 0 && newest < Some(claim.generation.incarnation);
 
-        match check_owner(host, claim).await {
+        match lease::check_owner(host, claim).await {
             Ok(()) => return Ok(None),
             Err(TieringError::Unclaimed) if is_new => return Ok(None),
             Err(error) if error.cause().is_none() => return Err(error),
@@ -63,11 +63,6 @@ impl Plan {
         let is_replaced = host.image().tiering().claim().is_some_and(|claim| claim.token != self.claim.token);
         if is_replaced { Ok(()) } else { Err(TieringError::Interrupted) }
     }
-}
-
-async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
-    claim::verify(&*host.objects().bucket, claim).await?;
-    lease::check(host, claim).await.map(drop)
 }
 
 /// Fails for the bucket of an unrelated cluster, which may have the same cluster id.

@@ -17,7 +17,8 @@ use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
 use millrace_tiering::format::{Page, object_name};
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::snapshots::{self, Snapshot};
-use millrace_tiering::{Host, Objects, PageCache, Settings, TieringError, lease, sweep};
+use millrace_tiering::{Activity, Host, Objects, PageCache, Settings, Status, TieringError, lease, sweep};
+use parking_lot::Mutex;
 use proptest::prelude::*;
 
 /// Lets other work run before each request.
@@ -25,6 +26,8 @@ use proptest::prelude::*;
 struct Server {
     stored: Arc<MemoryBucket>,
     ignores_conditions: bool,
+    /// A folder, and the error of each read in it.
+    read_error: Mutex<Option<(&'static str, RequestError)>>,
 }
 
 async fn pause() {
@@ -58,6 +61,9 @@ impl Bucket for Server {
         name: &'a str,
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
+        if let Some((_, error)) = self.read_error.lock().clone().filter(|(folder, _)| name.starts_with(folder)) {
+            return pause().map(|()| Err(error)).boxed();
+        }
         pause().then(|()| self.stored.get_object(name, range)).boxed()
     }
 
@@ -141,7 +147,10 @@ fn establish(server: &Server, claim: BucketClaim) -> Result<(), TieringError> {
 }
 
 fn original() -> History {
-    let server = Server::default();
+    original_on(Arc::default())
+}
+
+fn original_on(server: Arc<Server>) -> History {
     establish(&server, NEW_CLAIM).unwrap();
 
     let mut image = Image::default();
@@ -150,7 +159,7 @@ fn original() -> History {
         broker_epoch: 1,
         image: image.into(),
         has_controller: true.into(),
-        objects: Objects { bucket: Arc::new(server), pages: PageCache::new(0) },
+        objects: Objects { bucket: server, pages: PageCache::new(0) },
     }
 }
 
@@ -166,7 +175,7 @@ async fn renew(history: &History, attempts: usize) -> usize {
 
 fn may_evict(history: &History) -> bool {
     let mut ownership = Ownership::default();
-    drop(finish(ownership.check(history)));
+    drop(finish(ownership.check(history, &Status::default())));
     ownership.allows_eviction()
 }
 
@@ -221,7 +230,10 @@ fn a_broker_does_not_use_an_older_copy_of_the_bucket() {
     assert_eq!((finish(renew(&copy, 3)), finish(renew(&owner, 5))), (3, 5));
 
     let misconfigured = History { objects: copy.objects, ..owner };
-    assert!(matches!(finish(Ownership::default().check(&misconfigured)), Err(TieringError::BucketBehind)));
+    assert!(matches!(
+        finish(Ownership::default().check(&misconfigured, &Status::default())),
+        Err(TieringError::BucketBehind)
+    ));
 }
 
 #[test]
@@ -238,7 +250,7 @@ fn confirmed() -> (History, Ownership) {
     let owner = original();
     let mut ownership = Ownership::default();
     finish(renew(&owner, 1));
-    finish(ownership.check(&owner)).unwrap();
+    finish(ownership.check(&owner, &Status::default())).unwrap();
 
     assert!(ownership.allows_eviction());
     (owner, ownership)
@@ -282,13 +294,50 @@ fn a_lost_root_is_reported_before_the_first_eviction() {
 }
 
 #[test]
+fn a_root_that_cannot_be_read_stops_eviction_and_is_reported() {
+    let server = Arc::<Server>::default();
+    let owner = original_on(server.clone());
+    finish(renew(&owner, 1));
+    upload(&owner, 1, Some(intact_root()));
+
+    let denied = &Some(("data", RequestError::Denied("InvalidObjectState".to_owned())));
+    let outage = &Some(("data", RequestError::Unavailable("timed out".to_owned())));
+    let status = Status::default();
+    let mut ownership = Ownership::default();
+    for (error, evicts) in
+        [(outage, false), (denied, false), (&None, true), (outage, true), (denied, false), (outage, false)]
+    {
+        server.read_error.lock().clone_from(error);
+        assert_eq!(finish(ownership.check(&owner, &status)).unwrap(), Some(CLAIM.generation));
+        assert_eq!(ownership.allows_eviction(), evicts, "{error:?}");
+        assert_eq!(status.failures().contains_key(&Activity::Eviction), !evicts, "{error:?}");
+    }
+}
+
+#[test]
+fn a_denied_claim_or_lease_stops_eviction() {
+    for folder in ["claims", "leases"] {
+        let server = Arc::<Server>::default();
+        let owner = original_on(server.clone());
+        let mut ownership = Ownership::default();
+        finish(renew(&owner, 1));
+
+        for is_denied in [false, true, false] {
+            *server.read_error.lock() = is_denied.then(|| (folder, RequestError::Denied("no key".to_owned())));
+            drop(finish(ownership.check(&owner, &Status::default())));
+            assert_eq!(ownership.allows_eviction(), !is_denied, "{folder}");
+        }
+    }
+}
+
+#[test]
 fn a_loss_that_cannot_be_reported_stops_eviction() {
     let (owner, mut ownership) = confirmed();
     upload(&owner, 1, None);
 
     for has_controller in [false, false, true] {
         owner.has_controller.set(has_controller);
-        drop(finish(ownership.check(&owner)));
+        drop(finish(ownership.check(&owner, &Status::default())));
         assert_eq!(ownership.allows_eviction(), has_controller);
     }
 }
@@ -299,8 +348,23 @@ fn a_lost_lease_stops_eviction_without_the_controller() {
     assert_eq!(finish(renew(&History { broker_epoch: 2, ..owner.clone() }, 1)), 1);
 
     owner.has_controller.set(false);
-    assert!(finish(ownership.check(&owner)).is_err());
+    assert!(finish(ownership.check(&owner, &Status::default())).is_err());
     assert!(!ownership.allows_eviction());
+}
+
+#[test]
+fn a_copy_does_not_sweep_from_the_snapshots_of_a_later_history() {
+    let (owner, _) = confirmed();
+    let copy = History { broker_epoch: 2, ..owner.clone() };
+    upload(&copy, 1, Some(intact_root()));
+
+    finish(renew(&owner, 1));
+    let generation = Generation { incarnation: 0, number: 9 };
+    let later = Snapshot { generation, is_partial: false, roots: Vec::new(), body: Bytes::new() };
+    finish(snapshots::write(&*owner.objects.bucket, &later, 1, 0)).unwrap();
+
+    assert!(matches!(finish(sweep::audit_and_run(&copy, CLAIM)), Err(TieringError::AwaitsTakeover)));
+    assert_eq!(finish(sweep::audit_and_run(&owner, CLAIM)).unwrap().deleted_objects, 1);
 }
 
 #[test]

@@ -28,9 +28,12 @@ pub enum Count {
     Repairs,
     /// A restored cluster found a later lease in the bucket.
     Releases,
+    /// Checks with which a second cluster found that the bucket is not its own.
+    RefusedClones,
+    RefusedClaims,
 }
 
-pub const COUNTS: [Count; 18] = [
+pub const COUNTS: [Count; 20] = [
     Count::Chunks,
     Count::InnerPages,
     Count::Merges,
@@ -49,6 +52,8 @@ pub const COUNTS: [Count; 18] = [
     Count::ErasedRecords,
     Count::Repairs,
     Count::Releases,
+    Count::RefusedClones,
+    Count::RefusedClaims,
 ];
 
 #[derive(Clone, Copy, Default)]

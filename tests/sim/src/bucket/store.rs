@@ -25,7 +25,7 @@ use crate::plan::BucketFault;
 /// The chance that a request takes time although the bucket is healthy, and the most that it takes.
 const DELAYED: f64 = 0.05;
 const DELAY_MS: i64 = 40;
-/// The chance that a fault other than an outage affects a request.
+/// The chance that an intermittent fault affects a request.
 const AFFECTED: f64 = 0.3;
 /// The longest delay of a slow request or a late write.
 const SLOW_MS: i64 = 2_500;
@@ -154,7 +154,9 @@ impl Connection {
         let mut state = self.bucket.state();
         let applies = |active: &ActiveFault| active.fault == fault && active.node.is_none_or(|node| node == self.node);
         let is_active = !state.is_bypassed && !state.is_healthy && state.faults.iter().any(applies);
-        is_active && (fault == BucketFault::Outage || state.rng.random_bool(AFFECTED))
+        is_active
+            && (matches!(fault, BucketFault::Outage | BucketFault::IgnoredConditions)
+                || state.rng.random_bool(AFFECTED))
     }
 
     /// The way of a request, or of its response.
@@ -216,6 +218,11 @@ impl Bucket for Connection {
     fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             self.travel().await?;
+            if self.suffers(BucketFault::IgnoredConditions) {
+                self.bucket.apply(Write::Put(name.to_owned(), vec![bytes]));
+                return Ok(true);
+            }
+
             let is_new = self.bucket.stored.create_object(name, bytes).await?;
             if self.suffers(BucketFault::LostResponses) { Err(timeout()) } else { Ok(is_new) }
         })

@@ -222,15 +222,16 @@ impl Context {
 
     async fn upload(&self) -> Result<(), TieringError> {
         let result = self.rounds().await;
+        if !self.ownership.get().allows_eviction() {
+            self.replicas.suspend_eviction();
+            return result.map(drop);
+        }
+
         let eviction = match result {
             Ok(true) => Eviction::Regular,
             Err(TieringError::Bucket(_) | TieringError::Interrupted) => Eviction::ForSpace,
             Ok(false) | Err(_) => return result.map(drop),
         };
-
-        if !self.ownership.get().allows_eviction() {
-            return result.map(drop);
-        }
 
         let evicted = self.replicas.evict(eviction, self.now_ms());
         self.bucket.count(Count::Evictions, evicted as u64);
@@ -257,7 +258,7 @@ impl Context {
         loop {
             self.uploader.keep_generation_open(self).await?;
             let mut ownership = self.ownership.get();
-            let checked = ownership.check(self).await;
+            let checked = ownership.check(self, &self.status).await;
             self.ownership.set(ownership);
             let Some(generation) = checked? else { return Ok(false) };
 
@@ -361,8 +362,7 @@ impl Context {
 
     async fn sweep(&self) -> Result<(), TieringError> {
         if let Some(claim) = self.open_claim().filter(|_| self.maintains_bucket()) {
-            damage::report(self, &damage::audit(&self.objects, &self.image()).await?).await?;
-            let swept = sweep::run(&self.objects, claim, &self.settings, self.now_ms()).await?;
+            let swept = sweep::audit_and_run(self, claim).await?;
             self.bucket.count(Count::SweptObjects, swept.deleted_objects);
             swept.damage.map_or(Ok(()), Err)?;
         }

@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 pub use self::linked::{COPIES, LinkFault, is_copy, original};
-pub use self::tiered::{BucketFault, TIERED_TOPICS, TieringMode, TieringPlan};
+pub use self::tiered::{BucketFault, Relation, TIERED_TOPICS, TieringMode, TieringPlan};
 use crate::mirror::SharedCoverage;
 
 /// The time allowed for recovery after the faults end, in ms.
@@ -213,6 +213,7 @@ pub enum Fault {
         fault: BucketFault,
         ms: u64,
     },
+    SecondCluster(Relation),
     Tiering {
         topic: usize,
         mode: TieringMode,
@@ -314,7 +315,7 @@ impl Plan {
             return linked::plan(tiered::plan(mixed::plan(plan, rng), rng), rng);
         }
         if seed >= TIERED_SEEDS {
-            return tiered::plan(mixed::plan(plan, rng), rng);
+            return tiered::plan(mixed::plan(plan, rng), rng).with_second_cluster(seed, rng);
         }
         if seed >= MIXED_SEEDS {
             return overlaps::plan(mixed::plan(plan, rng), rng);

@@ -39,6 +39,16 @@ pub enum BucketFault {
     LateWrites,
     DamagedObjects,
     MissingObjects,
+    /// The server ignores `If-None-Match`.
+    IgnoredConditions,
+}
+
+/// How a second cluster on the same prefix relates to the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Relation {
+    /// From snapshots of all volumes.
+    Clone,
+    Unrelated,
 }
 
 const BUCKET_FAULTS: [BucketFault; 6] = [
@@ -74,6 +84,22 @@ pub fn plan(mut plan: Plan, rng: &mut StdRng) -> Plan {
 }
 
 impl Plan {
+    /// Only odd seeds get one.
+    pub(super) fn with_second_cluster(mut self, seed: u64, rng: &mut StdRng) -> Plan {
+        if seed.is_multiple_of(2) {
+            return self;
+        }
+
+        let at_ms = rng.random_range(300..self.faults_ms / 2);
+        let relation = *pick(&[Relation::Clone, Relation::Unrelated], rng);
+        self.faults.push(Planned { at_ms, fault: Fault::SecondCluster(relation) });
+
+        let server = Fault::Bucket { node: None, fault: BucketFault::IgnoredConditions, ms: self.faults_ms };
+        self.faults.extend(rng.random_bool(0.5).then_some(Planned { at_ms, fault: server }));
+        self.faults.sort_by_key(|planned| planned.at_ms);
+        self
+    }
+
     /// Turns tiering off soon after a broker has started from the bucket, while the others retain more than it has.
     pub fn with_tiering_turned_off(mut self) -> Plan {
         self.tiering = self.tiering.map(|tiering| TieringPlan {

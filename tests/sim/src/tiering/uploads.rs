@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use millrace_metadata::Image;
 use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::{Location, RemoteHead};
@@ -22,6 +24,7 @@ pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
 pub const KEEPS_LOCAL: &str = "turning tiering off keeps what a replica retains locally";
 pub const SNAPSHOTS: &str = "every retained snapshot is readable";
 const OWNED: &str = "only a copy of the cluster releases the bucket";
+const ONE_OWNER: &str = "a second cluster neither uploads nor evicts";
 
 type Checked = Result<(), Violation>;
 
@@ -40,8 +43,14 @@ pub struct Uploads {
     pub was_switched: bool,
     /// The cluster was restored, and its metadata does not show that.
     pub is_silent_copy: bool,
+    /// The sequence number of the lease when it was set up, and its work.
+    pub second_cluster: Option<(u64, LocalBoxFuture<'static, ()>)>,
     /// The highest snapshot that has been the oldest. A sweep may have started from it.
     swept_from: Option<SnapshotId>,
+}
+
+pub fn lease_sequence(image: &Image) -> u64 {
+    image.tiering().lease().map_or(0, |lease| lease.sequence)
 }
 
 impl Uploads {
@@ -52,6 +61,7 @@ impl Uploads {
             deletable: BTreeMap::new(),
             was_switched: false,
             is_silent_copy: false,
+            second_cluster: None,
             swept_from: None,
         }
     }
@@ -149,6 +159,20 @@ impl Uploads {
         } else {
             bucket.count(Count::Merges, self.manifests[&root].entries.iter().any(is_rewritten));
         }
+    }
+
+    /// It starts once the bucket has a later lease of the original, because the first to renew is the owner.
+    pub fn run_second_cluster(&mut self, image: &Image) -> Checked {
+        if self.bucket.state().is_healthy {
+            self.second_cluster = None;
+        }
+        let Some((copied, work)) = &mut self.second_cluster else { return Ok(()) };
+
+        // Only a stored lease is renewed.
+        if lease_sequence(image) > *copied + 1 && work.now_or_never().is_some() {
+            return Err(Violation::new(ONE_OWNER, format!("it was set up at lease {copied}")));
+        }
+        Ok(())
     }
 
     /// Checks that no object is deleted that a head or a snapshot reaches.

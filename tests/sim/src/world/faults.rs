@@ -154,6 +154,7 @@ impl World {
                 let until_ms = self.now_ms() + ms.cast_signed();
                 self.uploads.as_ref().unwrap().bucket.begin_fault(node, fault, until_ms);
             }
+            Fault::SecondCluster(relation) => self.start_second_cluster(relation),
             Fault::Tiering { topic, mode } => self.switch_tiering(topic, mode)?,
             Fault::DeleteRecords { partition, keep } => self.delete_all_but(partition, keep),
             Fault::Link(fault) => self.begin_link_fault(fault)?,

@@ -7,17 +7,18 @@ use millrace_replica::{Partition, Rebuild};
 use rand::Rng;
 
 use super::run_alone;
+use crate::bucket::second_cluster::SecondCluster;
 use crate::bucket::tasks::Submission;
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::Phase;
-use crate::plan::{SHARED, TieringMode, TieringPlan, original};
+use crate::plan::{Relation, SHARED, TieringMode, TieringPlan, original};
 use crate::rpc::{Purpose, Rec, Request, Response};
 use crate::tiering::erasure::Garbage;
 use crate::tiering::lookups::{check_epochs, check_times};
 use crate::tiering::manifest::check_producers;
-use crate::tiering::uploads::KEEPS_LOCAL;
+use crate::tiering::uploads::{KEEPS_LOCAL, lease_sequence};
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 20_000;
@@ -51,6 +52,7 @@ impl World {
         let now_ms = self.now_ms();
         let Some(uploads) = &mut self.uploads else { return Ok(()) };
         uploads.bucket.advance(now_ms);
+        uploads.run_second_cluster(self.controller.image())?;
         uploads.check_bucket(self.controller.image())?;
 
         let Some(process) = &mut self.nodes[id as usize - 1].process else { return Ok(()) };
@@ -88,6 +90,14 @@ impl World {
             other => drop(cx.submission.replace(other)),
         }
         self.check_retained(id)
+    }
+
+    pub fn start_second_cluster(&mut self, relation: Relation) {
+        let (Some(uploads), Some(plan)) = (&mut self.uploads, self.plan.tiering) else { return };
+        let image = self.controller.image();
+        if let Some(cluster) = SecondCluster::new(&uploads.bucket, image, relation, plan.settings) {
+            uploads.second_cluster = Some((lease_sequence(image), Box::pin(cluster.run())));
+        }
     }
 
     pub fn on_tiering_response(&mut self, id: NodeId, response: Option<Response>) {

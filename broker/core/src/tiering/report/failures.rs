@@ -24,9 +24,11 @@ impl Failures {
         self.0.get(&Activity::Round)
     }
 
-    /// Those of snapshots and sweeps.
+    /// Those of snapshots, sweeps and the check before an eviction.
     pub fn maintenance(&self) -> impl Iterator<Item = &Failure> {
-        [Activity::Snapshot, Activity::Sweep].into_iter().filter_map(|activity| self.0.get(&activity))
+        [Activity::Snapshot, Activity::Sweep, Activity::Eviction]
+            .into_iter()
+            .filter_map(|activity| self.0.get(&activity))
     }
 
     /// `name` is one of [`ACTIVITIES`].

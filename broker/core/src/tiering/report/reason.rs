@@ -124,7 +124,7 @@ impl Conditions<'_> {
             return Reason::BucketDamaged;
         }
         if log.remote_head().is_some_and(|head| start < head.end) {
-            return Reason::NextEviction;
+            return if self.failures.has(Activity::Eviction) { Reason::BucketDamaged } else { Reason::NextEviction };
         }
 
         if self.failures.has(Activity::Upload(partition.key())) {

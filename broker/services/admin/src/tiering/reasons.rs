@@ -20,7 +20,7 @@ const EXPLANATIONS: [(&str, &str); 16] = [
     ("high_watermark", "the high watermark has not passed them yet; check the in-sync replicas"),
     ("local_retention", "they are within local.retention.ms and local.retention.bytes"),
     ("bucket_not_owned", "the bucket does not belong to this cluster"),
-    ("bucket_damaged", "the bucket has lost them"),
+    ("bucket_damaged", "the bucket has lost them, or its index cannot be read"),
     ("upload_failing", "uploads fail"),
     ("next_eviction", "they are uploaded, and leave after the next round of uploads"),
     ("open_transaction", "an open transaction blocks their upload; `millrace txn list --open` names it"),

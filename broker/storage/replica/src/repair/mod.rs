@@ -51,7 +51,7 @@ impl PartitionRepair {
 
         self.extents.retain(|extent| {
             let offsets = extent.damage.offsets();
-            let is_evicted = partition.evict_damaged(*offsets.end());
+            let is_evicted = replicas.may_evict(&partition) && partition.evict_damaged(*offsets.end());
             if is_evicted {
                 tracing::warn!(topic = %partition.topic(), partition = key.1, ?offsets, "evicted damaged records, which the bucket has");
             }

@@ -35,6 +35,11 @@ impl ReplicaManager {
         self.shared().pending.uploads.lock().has_ended = false;
     }
 
+    /// Stops repairs and [`ReplicaManager::evict_before`] from evicting, until the next [`Eviction::Regular`].
+    pub fn suspend_eviction(&self) {
+        self.shared().pending.uploads.lock().evicted_ms = None;
+    }
+
     /// Stops the eviction of a partition for as long as its committed manifest is `root`, which the bucket has lost.
     pub fn set_lost_manifest(&self, key: PartitionKey, root: Location) {
         self.shared().pending.uploads.lock().lost_manifests.insert(key, root);
@@ -45,7 +50,7 @@ impl ReplicaManager {
         lost.is_some() && lost == partition.log().remote_head().and_then(|head| head.root)
     }
 
-    fn may_evict(&self, partition: &Partition) -> bool {
+    pub(crate) fn may_evict(&self, partition: &Partition) -> bool {
         partition.is_evictable() && !self.has_lost_manifest(partition)
     }
 
@@ -162,8 +167,7 @@ impl Partition {
             return false;
         }
 
-        let is_uploaded = self.is_evictable() && last_offset < self.evictable_end();
-        is_uploaded && self.log().set_log_start(last_offset + 1).is_ok()
+        last_offset < self.evictable_end() && self.log().set_log_start(last_offset + 1).is_ok()
     }
 
     /// The offset up to which a leader uploads the batches that follow `from`. Blocks on disk.

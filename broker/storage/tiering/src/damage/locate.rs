@@ -60,7 +60,7 @@ pub(crate) async fn has_lost_root(host: &impl Host, limit: usize) -> Result<bool
     while let Some(read) = reads.next().await {
         match read {
             Err(TieringError::Missing(_) | TieringError::Damaged(_)) => return Ok(true),
-            Ok(_) | Err(TieringError::Denied(_)) => {}
+            Ok(_) => {}
             Err(error) => return Err(error),
         }
     }
