@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use millrace_admin::health::Health;
-use millrace_admin::tiering::TopicTiering;
+use millrace_admin::tiering::{Restorable, TopicTiering};
 use millrace_admin::topics::{Extent, Extents};
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
@@ -43,6 +43,9 @@ pub struct Described {
     /// Absent unless the topic is tiered.
     #[serde(skip_serializing_if = "Option::is_none")]
     tiering: Option<TopicTiering>,
+    /// The time of the snapshot that a restore from the bucket would read. Absent unless it is known and the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_ms: Option<i64>,
 }
 
 #[derive(Debug, Serialize)]
@@ -61,6 +64,16 @@ struct Partition {
     stale: bool,
     #[serde(flatten)]
     extent: Extent,
+    /// One past the last offset that a restore from the bucket would have. Absent unless it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restorable_end: Option<i64>,
+}
+
+impl Partition {
+    fn tiered(&self) -> Option<TieredPartition> {
+        let tiering = self.extent.tiering.clone()?;
+        Some(TieredPartition { partition: self.partition, tiering, restorable_end: self.restorable_end })
+    }
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -116,9 +129,8 @@ impl Render for Described {
         page.table(&self.partitions);
 
         if let Some(topic) = &self.tiering {
-            let row =
-                |it: &Partition| Some(TieredPartition { partition: it.partition, tiering: it.extent.tiering.clone()? });
-            tiering::show(topic, &self.partitions.iter().filter_map(row).collect::<Vec<_>>(), page);
+            let partitions = Vec::from_iter(self.partitions.iter().filter_map(Partition::tiered));
+            tiering::show(topic, self.restorable_ms, &partitions, page);
         }
     }
 
@@ -146,9 +158,13 @@ impl Subcommand for Describe {
         for chunk in metadata.topics.chunks(TOPICS_PER_CALL) {
             let mut settings = configs::of_topics(client, chunk.iter().map(name_of)).await?;
             let eligible = eligible(client, chunk).await?;
+            let tiered = chunk.iter().filter(|topic| extents.tiering(topic).is_some());
+            let names = tiered.map(|topic| name_of(topic).to_owned()).collect();
+            let restorable = Restorable::fetch(client, &metadata, names).await;
+
             described.extend(chunk.iter().map(|topic| {
                 let settings = settings.remove(name_of(topic)).unwrap_or_default();
-                described_as(topic, settings, &eligible, &extents, &health)
+                described_as(topic, settings, &eligible, &extents, &restorable, &health)
             }));
         }
 
@@ -194,6 +210,7 @@ fn described_as(
     settings: configs::Values,
     eligible: &Eligible,
     extents: &Extents,
+    restorable: &Restorable,
     health: &Health,
 ) -> Described {
     let name = name_of(topic).to_owned();
@@ -207,12 +224,15 @@ fn described_as(
         state: state(p, health.is_under_replicated(&name, p)),
         stale: health.is_stale(),
         extent: extents.of(&name, p),
+        restorable_end: restorable.end(&name, p.partition_index),
     };
 
     let mut partitions: Vec<Partition> = topic.partitions.iter().map(partition).collect();
     partitions.sort_by_key(|partition| partition.partition);
     let id = TopicId(*topic.topic_id.as_bytes()).to_string();
-    Described { name, id, internal: topic.is_internal, settings, partitions, tiering: extents.tiering(topic) }
+    let tiering = extents.tiering(topic);
+    let restorable_ms = restorable.snapshot_ms.filter(|_| tiering.is_some());
+    Described { name, id, internal: topic.is_internal, settings, partitions, tiering, restorable_ms }
 }
 
 fn state(partition: &MetadataResponsePartition, is_under_replicated: bool) -> State {

@@ -5,11 +5,13 @@ use millrace_admin::tiering::{PartitionTiering, TopicTiering};
 use serde::Serialize;
 
 use crate::output::{Cell, Columns, Page, Row};
+use crate::timestamp::second;
 
 #[derive(Debug, Serialize)]
 pub struct TieredPartition {
     pub partition: i32,
     pub tiering: PartitionTiering,
+    pub restorable_end: Option<i64>,
 }
 
 impl Row for TieredPartition {
@@ -22,14 +24,19 @@ impl Row for TieredPartition {
         columns.number("LOCAL BEGIN", |row| row.tiering.local_begin).wide();
         columns.number("REMOTE END", |row| row.tiering.remote_end).wide();
         columns.text("RETAINED FOR", |row| row.tiering.retained_for.clone());
+        columns.number("RESTORABLE END", |row| row.restorable_end);
     }
 }
 
-pub fn show(topic: &TopicTiering, partitions: &[TieredPartition], page: &mut Page) {
+pub fn show(topic: &TopicTiering, restorable_ms: Option<i64>, partitions: &[TieredPartition], page: &mut Page) {
     page.section(partitions);
-    if !topic.reasons.is_empty() || !topic.errors.is_empty() {
-        page.gap();
-    }
+    page.gap();
+
+    let restore = match restorable_ms {
+        Some(ms) => format!("A restore from the bucket would read the snapshot of {}.", second(ms)),
+        None => "No broker reports a snapshot. `millrace backup restore --dry-run` reads the bucket.".to_owned(),
+    };
+    page.fields([("restore", restore.into())]);
 
     for reason in &topic.reasons {
         page.fields([("local", reason.as_str().into())]);

@@ -68,6 +68,7 @@ with_throttle_time!(
     DescribeOperationsResponse,
     DescribeLogDirsResponse,
     DescribeProducersResponse,
+    DescribeRestoreResponse,
     DescribeShareGroupOffsetsResponse,
     DescribeTopicPartitionsResponse,
     ConsumerGroupDescribeResponse,

@@ -5,6 +5,7 @@ mod links;
 mod load;
 mod ownership;
 mod pause;
+mod restorable;
 mod s3;
 mod schemas;
 mod share_groups;

@@ -9,6 +9,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, metrics, 
 use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::kinesis::Kinesis;
 use millrace_tests::raw::{Conn, FetchPart};
+use millrace_wire::extensions::DescribeRestoreRequest;
 use serde_json::json;
 
 use super::{TIMEOUT, produce, set};
@@ -52,7 +53,9 @@ fn busy() -> (Broker, u16) {
     assert_eq!(http_get(registry, "/subjects", "*/*").unwrap().0, 200);
 
     conn.create_and_wait("tiered", 1, &[("remote.storage.enable", "true")]).unwrap();
-    let late = ["millrace_bucket_snapshot_", "millrace_bucket_sweep_", "reason=\"empty\""];
+    let restore = DescribeRestoreRequest { topics: vec!["tiered".to_owned()] };
+    proc::wait_for("a snapshot with the topic", TIMEOUT, || Ok(conn.request(0, &restore)?.partitions.pop())).unwrap();
+    let late = ["millrace_bucket_restorable_", "millrace_bucket_sweep_", "reason=\"empty\""];
     let has_all = |page: String| late.iter().all(|part| page.contains(part));
     proc::wait_for("the bucket's series", TIMEOUT, || Ok(has_all(metrics(http)?).then_some(()))).unwrap();
     (broker, http)

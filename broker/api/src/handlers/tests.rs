@@ -145,6 +145,7 @@ fn extension_api_errors_encode() {
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
     check(&DescribeLagRequest::default(), describe_lag::refuse);
     check(&DescribeTieringRequest::default(), describe_tiering::refuse);
+    check(&DescribeRestoreRequest::default(), describe_restore::refuse);
 }
 
 #[test]

@@ -243,6 +243,7 @@ rows! {
     CheckLinkRequest => check_link, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
     ReadLinkRequest => read_link, 0..=0, Authenticated, Rule::Each(&[(Alter, Cluster), (Read, Topic)]), LIGHT;
     TakeOverBucketRequest => take_over_bucket, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
+    DescribeRestoreRequest => describe_restore, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LIGHT;
 }
 
 /// Strips the `Request` suffix.

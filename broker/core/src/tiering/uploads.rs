@@ -37,6 +37,7 @@ pub async fn run(cx: Context) {
         (result, state) = cx.run(async move |cx| (round(cx, &mut state).await, state)).await;
         if matches!(result, Err(TieringError::Superseded | TieringError::AwaitsTakeover)) {
             cx.broker.replicas.end_uploads();
+            *cx.tiering.restore_target.lock() = None;
         }
 
         // First, because the eviction gives a trimmed partition new records that need the bucket.

@@ -20,7 +20,7 @@ use super::jmx_names::Aliases;
 use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
-use super::tiering::TieredReplicas;
+use super::tiering::{TieredReplicas, collect_restorable_ends};
 use super::unread::UnreadCache;
 use super::{
     aws_consumers, cleaner, clients, consumer_lag, controller, groups, links, network, partitions, replication,
@@ -151,6 +151,7 @@ impl Scraper {
             topics::collect(&mut page, broker);
             state.tiered.collect_details(&mut page);
             partitions::collect(&mut page, broker);
+            collect_restorable_ends(&mut page, broker);
             clients::collect(&mut page, broker);
             services.collect_details(&mut page);
         }

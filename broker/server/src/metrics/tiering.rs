@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use millrace_config::Level;
 use millrace_core::Broker;
 use millrace_core::tiering::bucket::Tiering;
-use millrace_core::tiering::report::{ACTIVITIES, Failures, ReplicaReport, describe_replicas};
+use millrace_core::tiering::report::{ACTIVITIES, Failures, ReplicaReport, describe_replicas, restore_target};
 
 use super::exposition::Page;
 use super::series::Series;
@@ -43,6 +43,15 @@ const FAILURES: Series =
     Series::gauge("millrace_bucket_failures", "Tasks and partitions whose last attempt failed, by activity.");
 const SNAPSHOT: Series =
     Series::gauge("millrace_bucket_snapshot_timestamp_seconds", "When this broker last wrote a metadata snapshot.");
+const RESTORABLE_TIME: Series = Series::gauge(
+    "millrace_bucket_restorable_timestamp_seconds",
+    "The time of the snapshot that a restore would read, on the broker that writes them.",
+);
+const RESTORABLE_END: Series = Series::gauge(
+    "millrace_partition_restorable_end_offset",
+    "One past the last offset that a restore would have, on the broker that writes the snapshots.",
+)
+.at(Level::PerTopicPerPartition);
 const SWEEP: Series =
     Series::gauge("millrace_bucket_sweep_timestamp_seconds", "When this broker last completed a sweep.");
 
@@ -118,6 +127,10 @@ impl TieredReplicas {
             None => {}
         }
 
+        if let Some(target) = restore_target(broker) {
+            page.one(&RESTORABLE_TIME, target.snapshot.time_ms as f64 / MS);
+        }
+
         let mut local: BTreeMap<&str, u64> = BTreeMap::new();
         for replica in &self.replicas {
             *local.entry(replica.retained_for.name()).or_default() += replica.local_bytes;
@@ -159,6 +172,20 @@ impl TieredReplicas {
     fn leaders(&self) -> impl Iterator<Item = &ReplicaReport> {
         self.replicas.iter().filter(|replica| replica.is_leader)
     }
+}
+
+pub fn collect_restorable_ends(page: &mut Page<'_>, broker: &Broker) {
+    let Some(target) = restore_target(broker).filter(|_| page.shows(Level::PerTopicPerPartition)) else { return };
+    let image = broker.image();
+    let topics = Vec::from_iter(image.topics().filter(|topic| page.shows_topic(&topic.name)));
+
+    page.many(&RESTORABLE_END, |out| {
+        for topic in topics {
+            for (partition, end) in target.ends(&image, topic.id) {
+                out.put(&[("topic", &topic.name), ("partition", &partition.to_string())], end.unsigned_abs());
+            }
+        }
+    });
 }
 
 fn per_partition(page: &mut Page<'_>, series: &Series, replicas: &[&ReplicaReport], value: fn(&ReplicaReport) -> u64) {

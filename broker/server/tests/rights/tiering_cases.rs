@@ -1,10 +1,10 @@
-//! The permissions of DescribeTiering and TakeOverBucket.
+//! The permissions of DescribeTiering, DescribeRestore and TakeOverBucket.
 
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Operation, ResourceKind};
-use millrace_wire::extensions::{DescribeTieringRequest, TakeOverBucketRequest};
+use millrace_wire::extensions::{DescribeRestoreRequest, DescribeTieringRequest, TakeOverBucketRequest};
 use millrace_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use millrace_wire::messages::{CreateTopicsRequest, TopicName};
 
@@ -34,7 +34,9 @@ pub fn cases() -> Vec<Case> {
     let topic = Grant(Describe, ResourceKind::Topic, TIERED);
     let all = DescribeTieringRequest::default;
     let named = DescribeTieringRequest { topics: vec![TIERED.to_owned()] };
+    let restore = DescribeRestoreRequest { topics: named.topics.clone() };
     vec![
+        case(0, restore, &[topic], Denial::Code(ErrorCode::TopicAuthorizationFailed)),
         case(0, named, &[topic], Denial::Code(ErrorCode::TopicAuthorizationFailed)),
         case(0, all(), &[topic], Denial::Omitted(TIERED)),
         case(0, all(), &[cluster(Describe)], Denial::Omitted(BUCKET)).or(cluster(DescribeConfigs)),

@@ -21,6 +21,7 @@ mod producers;
 pub mod read;
 pub mod rebuild;
 pub mod restore;
+pub mod restore_target;
 pub mod retention;
 mod settings;
 pub mod snapshots;

@@ -7,8 +7,10 @@ use millrace_config::{BucketConfig, LiveConfig};
 use millrace_replica::ReplicaManager;
 use millrace_tiering::bucket::{self, BucketError};
 use millrace_tiering::read::Reader;
+use millrace_tiering::restore_target::RestoreTarget;
 use millrace_tiering::upload::Uploader;
 use millrace_tiering::{Objects, PageCache, Settings, Status};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::background::Background;
@@ -24,6 +26,8 @@ pub struct Tiering {
     /// This broker's last snapshot and sweep, in ms since 1970; −1 if there was none.
     pub snapshot_ms: AtomicI64,
     pub sweep_ms: AtomicI64,
+    /// As of that snapshot.
+    pub(crate) restore_target: Mutex<Option<RestoreTarget>>,
     /// Use it only through `background`, which drives its connections.
     pub(crate) objects: Objects,
     pub(crate) uploader: Uploader,
@@ -71,6 +75,7 @@ impl Tiering {
             deleted_objects: AtomicU64::new(0),
             snapshot_ms: AtomicI64::new(-1),
             sweep_ms: AtomicI64::new(-1),
+            restore_target: Mutex::default(),
             objects,
             background,
             upload_requested: Notify::new(),

@@ -3,8 +3,10 @@
 mod failures;
 mod reason;
 mod replica;
+mod restore;
 
 pub use failures::{ACTIVITIES, Failures};
 pub use millrace_tiering::{Activity, Failure};
 pub use reason::Reason;
 pub use replica::{ReplicaReport, describe_replicas};
+pub use restore::restore_target;

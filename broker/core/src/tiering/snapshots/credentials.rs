@@ -15,7 +15,7 @@ use serde_json::Value;
 const SECRET_MEMBERS: [&str; 3] = ["Password", "HECToken", "AccessKey"];
 
 /// Returns the encoded metadata, and what it lacks.
-pub fn without_credentials(mut image: Image) -> (Vec<u8>, Vec<String>) {
+pub fn without_credentials(image: &mut Image) -> (Vec<u8>, Vec<String>) {
     let mut omitted = BTreeSet::new();
 
     let documents: Vec<_> = image.documents().under("").cloned().collect();
@@ -29,12 +29,12 @@ pub fn without_credentials(mut image: Image) -> (Vec<u8>, Vec<String>) {
         }
         // The last tiered topic stays, because its removal would drop the heads of all others.
         if without_topic.tiering().has_topics() == image.tiering().has_topics() {
-            image = without_topic;
+            *image = without_topic;
         }
         image.apply(&Record::RemoveDocument { key: document.key.clone() });
     }
 
-    let metadata = encode_metadata(&image, |record| filter(record, &mut omitted));
+    let metadata = encode_metadata(image, |record| filter(record, &mut omitted));
     (metadata, omitted.into_iter().collect())
 }
 
@@ -185,7 +185,7 @@ mod tests {
             image.apply(&record);
         }
 
-        let (metadata, omitted) = without_credentials(image);
+        let (metadata, omitted) = without_credentials(&mut image);
         let text = String::from_utf8_lossy(&metadata);
         assert_eq!((text.matches("SECRET").count(), text.matches("KEPT").count()), (0, 4));
         let expected = [

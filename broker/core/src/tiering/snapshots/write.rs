@@ -7,6 +7,7 @@ use millrace_controller::{check_metadata_size, encode_metadata};
 use millrace_metadata::Image;
 use millrace_security::encryption::MasterKeys;
 use millrace_tiering::cut::Restorable;
+use millrace_tiering::restore_target::RestoreTarget;
 use millrace_tiering::snapshots::{self, Snapshot};
 use millrace_tiering::{TieringError, claim, lease};
 
@@ -24,7 +25,7 @@ pub struct Written {
 pub async fn write(
     cx: &Context,
     image: &Image,
-    restorable: Restorable,
+    mut restorable: Restorable,
     time_ms: i64,
 ) -> Result<Option<Written>, TieringError> {
     let bucket = &*cx.tiering.objects.bucket;
@@ -41,26 +42,34 @@ pub async fn write(
         return Ok(None);
     }
 
-    let (body, warnings) = encode(cx, restorable, &id.to_string());
+    let (body, warnings) = encode(cx, &mut restorable, &id.to_string());
     snapshots::write(bucket, &Snapshot { body, ..snapshot }, image.index, time_ms).await?;
     cx.tiering.snapshot_ms.store(time_ms, Ordering::Relaxed);
-    snapshots::expire(bucket, id, &cx.tiering.settings()).await?;
+    // It may delete the previous target. If it fails, a restore still reads the new snapshot.
+    let expired = snapshots::expire(bucket, id, &cx.tiering.settings()).await;
+
+    let previous = cx.tiering.restore_target.lock().clone();
+    let target = RestoreTarget::after(bucket, RestoreTarget::new(id, &restorable.image), previous).await?;
+    *cx.tiering.restore_target.lock() = target;
+
+    expired?;
     lease::expire(bucket).await?;
     Ok(Some(Written { is_partial: id.is_partial, warnings }))
 }
 
-/// Returns the body and the warnings. Unless the body is encrypted, it has no credentials.
-fn encode(cx: &Context, restorable: Restorable, name: &str) -> (Bytes, Vec<String>) {
+/// Returns the body and the warnings. Unless the body is encrypted, it has no credentials, and the topics that need
+/// them leave `restorable`.
+fn encode(cx: &Context, restorable: &mut Restorable, name: &str) -> (Bytes, Vec<String>) {
     let Restorable { image, incomplete, .. } = restorable;
     let upload_interval_ms = cx.tiering.settings().upload_interval_ms;
-    let mut body = SnapshotBody { incomplete, upload_interval_ms, ..SnapshotBody::default() };
+    let mut body = SnapshotBody { incomplete: incomplete.clone(), upload_interval_ms, ..SnapshotBody::default() };
     let mut warnings = Vec::new();
 
     // Read each time, because keys are rotated without a restart.
     let key_file = cx.broker.config.current().aws.secret_keys.clone();
     let keys = key_file.ok_or("secrets.keys.location is not set".to_owned()).and_then(|path| MasterKeys::load(&path));
     let encrypted = keys.and_then(|keys| {
-        body.metadata = encode_metadata(&image, Some);
+        body.metadata = encode_metadata(image, Some);
         body.encrypt(&keys, name)
     });
 

@@ -10,8 +10,8 @@ use super::links::{
     DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
 };
 use super::tiering::{
-    DescribeTieringRequest, DescribeTieringResponse, TakeOverBucketRequest, TakeOverBucketResponse, TieringCutRequest,
-    TieringCutResponse,
+    DescribeRestoreRequest, DescribeRestoreResponse, DescribeTieringRequest, DescribeTieringResponse,
+    TakeOverBucketRequest, TakeOverBucketResponse, TieringCutRequest, TieringCutResponse,
 };
 use crate::declare::apis;
 
@@ -34,6 +34,7 @@ apis! {
     CheckLink: CheckLinkRequest => CheckLinkResponse, FIRST_KEY + 12, 0..=0, 0;
     ReadLink: ReadLinkRequest => ReadLinkResponse, FIRST_KEY + 13, 0..=0, 0;
     TakeOverBucket: TakeOverBucketRequest => TakeOverBucketResponse, FIRST_KEY + 14, 0..=0, 0;
+    DescribeRestore: DescribeRestoreRequest => DescribeRestoreResponse, FIRST_KEY + 15, 0..=0, 0;
 }
 
 structure! {

@@ -62,6 +62,7 @@ mod tests {
             CheckLinkRequest::KEY,
             ReadLinkRequest::KEY,
             TakeOverBucketRequest::KEY,
+            DescribeRestoreRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }

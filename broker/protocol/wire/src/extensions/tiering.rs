@@ -126,3 +126,31 @@ structure! {
         missing_records: Vec<String>,
     }
 }
+
+structure! {
+    /// Asks how far a restore from the bucket would reach. Only the broker that writes the snapshots knows.
+    DescribeRestoreRequest {
+        topics: Vec<String>,
+    }
+}
+
+structure! {
+    /// A partition whose records are in the snapshot.
+    RestorablePartition {
+        topic: String,
+        partition: i32,
+        /// One past the last restored offset.
+        end_offset: i64,
+    }
+}
+
+structure! {
+    /// The response to [`DescribeRestoreRequest`].
+    DescribeRestoreResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        /// The time of the snapshot that a restore would read, in ms since 1970; -1 if this broker does not know it.
+        snapshot_ms: i64,
+        partitions: Vec<RestorablePartition>,
+    }
+}

@@ -2,8 +2,10 @@
 
 mod reasons;
 mod report;
+mod restorable;
 mod topic;
 
 pub use reasons::{AWAITS_BUCKET, NO_LOCAL_RETENTION};
 pub use report::TieringReport;
+pub use restorable::Restorable;
 pub use topic::{PartitionTiering, TieredTopics, TopicTiering};
