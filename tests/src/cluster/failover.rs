@@ -146,6 +146,10 @@ pub fn lead(cluster: &mut Cluster, topic: &str, broker: i32) -> anyhow::Result<(
         cluster.on_any_broker(|conn| conn.elect_preferred())?;
         Ok(cluster.leaders(topic)?.iter().any(|view| view.index == 0 && view.leader == broker).then_some(()))
     })?;
+    cluster.wait("the leader to apply its election", TIMEOUT, |cluster| {
+        let views = cluster.connect(broker).and_then(|mut conn| conn.partitions(topic)).unwrap_or_default();
+        Ok(views.iter().any(|view| view.index == 0 && view.leader == broker).then_some(()))
+    })?;
     cluster.wait_in_sync(topic, TIMEOUT)
 }
 

@@ -255,6 +255,7 @@ fn a_clean_stop_of_one_broker_makes_all_acknowledged_records_restorable() -> Res
     append(&mut old, TOPIC)?;
 
     let leader = old.leader(TOPIC, 0)?;
+    old.wait("the topic on the other broker", TIMEOUT, |old| Ok(old.connect(3 - leader)?.partitions(TOPIC)?.pop()))?;
     old.stop(3 - leader)?;
     old.kill9(leader)?;
     let (mut new, _) = bucket.restore(&bucket.plan(1), &["--brokers=1"])?;

@@ -81,7 +81,7 @@ fn a_partition_with_lost_objects_has_no_restorable_end() -> Result<()> {
     cluster.wait_evicted("orders", 0, TIMEOUT)?;
     wait_for_end(&mut cluster, "orders")?;
 
-    fs::remove_dir_all(bucket.path().join("data"))?;
+    fs::rename(bucket.path().join("data"), bucket.path().join("lost"))?;
     wait_for_log(&mut cluster, "the damage begins at offset 0")?;
     assert_eq!(describe(&cluster, "orders")?["partitions"][0].get("restorable_end"), None);
     Ok(())

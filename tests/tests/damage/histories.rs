@@ -10,6 +10,7 @@ use millrace_tests::raw::{FetchPart, ProducePart, sample_batch};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
+use super::ledger::wait_ingested;
 use super::{TIMEOUT, UNHEALTHY, flip, millrace, scratch, split_plan, succeed};
 use crate::compaction::read_committed;
 
@@ -377,7 +378,7 @@ fn fill_journal(cluster: &mut Cluster, id: i32) -> Result<()> {
     for _ in 0..40 {
         assert_eq!(conn.produce(&part, -1)?.error, 0);
     }
-    Ok(())
+    wait_ingested(cluster, id)
 }
 
 /// Damages `text` in every data file of the stopped broker `id`.

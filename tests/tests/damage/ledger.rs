@@ -1,5 +1,7 @@
 //! Writes records and offset commits, and compares a cluster with what it acknowledged.
 
+use std::os::unix::fs::MetadataExt;
+
 use anyhow::{Result, ensure};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::raw::{Batch, FetchPart, ProducePart, fill, records};
@@ -27,6 +29,19 @@ pub fn label(partition: i32, number: usize) -> String {
     format!("record-{partition}-{number:05}")
 }
 
+/// Waits until broker `id` has committed SSTs of over 4 MiB.
+pub fn wait_ingested(cluster: &mut Cluster, id: i32) -> Result<()> {
+    let store = cluster.spec(id).data_dir().join("store");
+    cluster.wait("an SST", TIMEOUT, |_| {
+        let files = std::fs::read_dir(store.join("db"))?.flatten();
+        let ssts = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
+        // During an ingestion, the journal or `ingest/` has a second link.
+        let committed = ssts.filter_map(|file| file.metadata().ok()).filter(|file| file.nlink() == 1);
+        let bytes: u64 = committed.map(|file| file.len()).sum();
+        Ok((bytes > 4 << 20 && std::fs::read_dir(store.join("ingest"))?.count() == 0).then_some(()))
+    })
+}
+
 impl Ledger {
     /// Starts a cluster with large records in SSTs, followed by small ones in the journal.
     pub fn start(plan: &Plan) -> Result<(Cluster, Ledger)> {
@@ -44,20 +59,8 @@ impl Ledger {
 
     /// Returns once every broker has the first of these records in an SST.
     pub fn write_large(&mut self, cluster: &mut Cluster) -> Result<()> {
-        let sst_bytes = |cluster: &Cluster, id| -> Result<u64> {
-            let files = std::fs::read_dir(cluster.spec(id).data_dir().join("store/db"))?.flatten();
-            let ssts = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
-            Ok(ssts.filter_map(|file| file.metadata().ok()).map(|file| file.len()).sum())
-        };
         self.write(cluster, LARGE_RECORDS, LARGE_BYTES)?;
-        cluster.wait("an SST on every broker", TIMEOUT, |cluster| {
-            // RocksDB links an SST into its directory before it commits the ingestion.
-            let ingesting =
-                |id| std::fs::read_dir(cluster.spec(id).data_dir().join("store/ingest")).map(Iterator::count);
-            let has_sst =
-                |id| sst_bytes(cluster, id).is_ok_and(|bytes| bytes > 4 << 20) && matches!(ingesting(id), Ok(0));
-            Ok(cluster.brokers().into_iter().all(has_sst).then_some(()))
-        })
+        cluster.brokers().into_iter().try_for_each(|id| wait_ingested(cluster, id))
     }
 
     pub fn write_small(&mut self, cluster: &mut Cluster) -> Result<()> {

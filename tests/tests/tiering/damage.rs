@@ -73,7 +73,7 @@ fn an_emptied_bucket_is_noticed_before_the_next_sweep() -> Result<()> {
     write(&cluster, TOPIC, 0..50)?;
     cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
 
-    fs::remove_dir_all(bucket.path().join("data"))?;
+    fs::rename(bucket.path().join("data"), bucket.path().join("lost"))?;
     wait_logged(&mut cluster, "the damage begins at offset 0 and ends before 50")?;
     configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
     cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;

@@ -180,8 +180,13 @@ pub fn configure(cluster: &Cluster, arguments: &[&str]) -> Result<()> {
 
 /// Runs `millrace` with `--yes`, and returns its standard output.
 pub fn confirm(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
+    millrace(cluster, &[arguments, &["--yes"]].concat())
+}
+
+/// Runs `millrace`, and returns its standard output.
+pub fn millrace(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(program("millrace"));
-    command.args(["--bootstrap-server", &cluster.bootstrap()]).args(arguments).arg("--yes");
+    command.args(["--bootstrap-server", &cluster.bootstrap()]).args(arguments);
 
     let done = command.output()?;
     ensure!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));

@@ -72,6 +72,8 @@ fn a_broker_that_cannot_upload_does_not_hold_back_the_restore_point() -> Result<
     let plan = Plan::split(Peer::Millrace, 2, 1);
     let (bucket, mut cluster) = start_with(plan, &[("remote.log.erasure.deadline.ms", "86400000")])?;
     cluster.create_topic(TOPIC, 1, 2, &COPIED)?;
+    // `lead` elects the preferred replicas of all topics.
+    lead(&mut cluster, TOPIC, 2)?;
     write(&cluster, TOPIC, 0..100)?;
     cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
     set_on(&mut cluster, 1, "rsm.config.url", &url(&wrong))?;

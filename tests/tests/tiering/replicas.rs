@@ -12,8 +12,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, set_on, single_node, start, start_with, value,
-    wait_logged, write,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, millrace, set_on, single_node, start,
+    start_with, value, wait_logged, write,
 };
 
 /// The base offset of the record `number`, which has the sequence number 0.
@@ -81,8 +81,9 @@ fn with_damaged_record() -> Result<(Dir, Cluster)> {
     write(&cluster, TOPIC, 0..3_000)?;
     cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
 
-    // A clean shutdown moves the records into data files.
-    cluster.restart(1)?;
+    // A backup returns once the journal's records are in data files.
+    let backup = cluster.spec(1).data_dir().with_file_name("backup");
+    millrace(&cluster, &["backup", "create", backup.to_str().unwrap()])?;
     cluster.kill9(1)?;
     let files = files_with(&cluster.spec(1).data_dir().join("store/db"), &label(1_000));
     let [file] = &files[..] else { panic!("{files:?}") };
