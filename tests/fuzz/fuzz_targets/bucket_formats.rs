@@ -8,7 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use millrace_log::{CompletedTxn, RemoteState};
 use millrace_metadata::tiering::{Generation, Location, ObjectId};
 use millrace_records::{BatchBuilder, BatchView};
-use millrace_tiering::format::{Block, Entry, Page, object_name, parse_object_name};
+use millrace_tiering::format::{Block, Entry, Page, lease, object_name, parse_object_name};
 use millrace_tiering::snapshots::{Snapshot, SnapshotId};
 
 fn seed_corpus() {
@@ -32,6 +32,8 @@ fn seed_corpus() {
         state.encode(),
         snapshot[..snapshot.len() - size_of::<u32>()].to_vec(),
         object_name(object).into_bytes(),
+        lease::name(1, 2).into_bytes(),
+        lease::encode(3),
         SnapshotId { incarnation: 1, index: 2, time_ms: 3, is_partial: true }.to_string().into_bytes(),
     ]);
 }
@@ -51,6 +53,7 @@ fuzz_target!(init: seed_corpus(), |input: &[u8]| {
     // The fuzzer would never find the checksum.
     let checked = Bytes::from([input, &crc32c::crc32c(input).to_be_bytes()].concat());
     for bytes in [Bytes::copy_from_slice(input), checked] {
+        assert!(lease::decode(&bytes).is_none_or(|token| lease::encode(token) == bytes));
         if let Some(snapshot) = Snapshot::decode(&bytes) {
             assert_eq!(snapshot.encode(), bytes);
         }
@@ -58,5 +61,6 @@ fuzz_target!(init: seed_corpus(), |input: &[u8]| {
 
     let Ok(text) = std::str::from_utf8(input) else { return };
     assert!(parse_object_name(text).is_none_or(|id| object_name(id) == text));
+    assert!(lease::parse_name(text).is_none_or(|(incarnation, sequence)| lease::name(incarnation, sequence) == text));
     assert!(SnapshotId::parse(text).is_none_or(|id| id.to_string() == text));
 });

@@ -1,5 +1,6 @@
 //! Copies of a cluster's directories, and a cluster whose bucket changes.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
@@ -15,6 +16,7 @@ use super::fixture::{
 };
 
 const READ_ONLY: &str = "only reads the bucket until you run `millrace backup take-over`";
+const DISPUTED: &str = "another copy of this cluster has used the bucket";
 const NO_SWEEPS: [(&str, &str); 1] = [("remote.log.erasure.deadline.ms", "86400000")];
 
 /// A stopped node with 100 evicted records.
@@ -59,13 +61,14 @@ fn an_old_volume_snapshot_keeps_its_new_records_until_a_takeover() -> Result<()>
     cluster.stop(1)?;
 
     replace_dir(&saved, &data)?;
-    let objects = files(bucket.path());
+    let mut objects = BTreeSet::from_iter(files(bucket.path()));
+    objects.insert(bucket.path().join("leases/00000000-disputed"));
     start_again(&mut cluster)?;
     write(&cluster, TOPIC, 100..140)?;
     wait_logged(&mut cluster, READ_ONLY)?;
     let refusal = confirm(&cluster, &["backup", "take-over"]).unwrap_err().to_string();
     assert!(refusal.contains("--accept-loss"), "{refusal}");
-    assert_eq!(files(bucket.path()), objects);
+    assert_eq!(BTreeSet::from_iter(files(bucket.path())), objects);
 
     let report = confirm(&cluster, &["backup", "take-over", "--accept-loss"])?;
     assert!(report.contains("tiered-0 between offsets 0 and 99"), "{report}");
@@ -92,18 +95,71 @@ fn clones_leave_the_bucket_to_the_original() -> Result<()> {
     check(&copied, TOPIC, 0..100)?;
     start_again(&mut original)?;
     write_and_evict(&mut original)?;
+    wait_swept(&mut original, &bucket)?;
     start_again(&mut snapshot)?;
 
-    for clone in [&copied, &snapshot] {
+    for clone in [&mut copied, &mut snapshot] {
         write(clone, TOPIC, 100..110)?;
+        wait_logged(clone, READ_ONLY)?;
     }
+    wait_logged(&mut original, DISPUTED)?;
+    assert!(confirm(&original, &["backup", "take-over"])?.contains("is taken over"));
     wait_swept(&mut original, &bucket)?;
     for clone in [&copied, &snapshot] {
         assert_eq!(clone.query_offset(TOPIC, 0, LATEST_TIERED)?.offset, 99);
         assert_eq!(clone.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 100);
-        assert!(clone.log_texts().contains(READ_ONLY));
     }
     check(&original, TOPIC, 0..200)
+}
+
+#[test]
+fn a_volume_snapshot_that_renews_first_deletes_nothing_of_the_original() -> Result<()> {
+    let (bucket, mut original) = stopped(&NO_SWEEPS)?;
+    let (deadline, long) = NO_SWEEPS[0];
+    let mut clone = with_bucket(single_node(), &bucket).set(deadline, long).prepare()?;
+    fs::create_dir_all(clone.spec(1).data_dir())?;
+    snapshot_volume(&original.spec(1).data_dir(), &clone.spec(1).data_dir())?;
+
+    start_again(&mut clone)?;
+    write_and_evict(&mut clone)?;
+    delete_records(&clone, TOPIC, 200)?;
+    start_again(&mut original)?;
+    wait_logged(&mut original, READ_ONLY)?;
+
+    // Without a dispute, the clone would erase the records well within 80 renewals.
+    set_on(&mut clone, 1, deadline, "6400")?;
+    clone.restart(1)?;
+    let mut leases = BTreeSet::new();
+    clone.wait("the erasure deadline", TIMEOUT, |_| {
+        leases.extend(files(&bucket.path().join("leases")));
+        Ok((leases.len() > 80).then_some(()))
+    })?;
+
+    confirm(&original, &["backup", "take-over"])?;
+    write_and_evict(&mut original)?;
+    check(&original, TOPIC, 0..200)
+}
+
+#[test]
+fn a_bucket_that_moved_too_early_is_refused_until_it_is_copied_again() -> Result<()> {
+    let moved = Dir::temp()?;
+    let (bucket, mut cluster) = stopped(&NO_SWEEPS)?;
+    replace_dir(bucket.path(), moved.path())?;
+    start_again(&mut cluster)?;
+    write_and_evict(&mut cluster)?;
+
+    set_on(&mut cluster, 1, "rsm.config.url", &url(&moved))?;
+    cluster.restart(1)?;
+    wait_logged(&mut cluster, "the bucket is an older copy")?;
+    write(&cluster, TOPIC, 200..300)?;
+    let refusal = confirm(&cluster, &["backup", "take-over"]).unwrap_err().to_string();
+    assert!(refusal.contains("--accept-loss"), "{refusal}");
+
+    cluster.stop(1)?;
+    replace_dir(bucket.path(), moved.path())?;
+    start_again(&mut cluster)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 0..300)
 }
 
 #[test]

@@ -31,6 +31,10 @@ pub async fn run(cx: Context) {
             Err(TieringError::Interrupted | TieringError::AwaitsTakeover) => continue,
             Err(error) => {
                 cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
+                // Only a takeover ends it, and that opens a generation.
+                if matches!(error, TieringError::Disputed) {
+                    swept_generation = Some(claim.generation);
+                }
                 continue;
             }
         };

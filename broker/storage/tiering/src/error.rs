@@ -42,6 +42,10 @@ pub enum TieringError {
     )]
     AwaitsTakeover,
     #[error(
+        "another copy of this cluster has used the bucket; run `millrace backup take-over` on the one that should keep it"
+    )]
+    Disputed,
+    #[error(
         "this cluster's metadata is too old for the bucket, or objects are lost; restore with `millrace backup restore URL`, or give up the missing records with `millrace backup take-over --accept-loss`"
     )]
     Outdated,
@@ -77,6 +81,7 @@ pub enum Cause {
     Superseded,
     AwaitsTakeover,
     Outdated,
+    Disputed,
 }
 
 impl Cause {
@@ -89,6 +94,7 @@ impl Cause {
             Cause::Superseded => "superseded",
             Cause::AwaitsTakeover => "awaits_takeover",
             Cause::Outdated => "outdated",
+            Cause::Disputed => "disputed",
         }
     }
 }
@@ -109,6 +115,7 @@ impl TieringError {
             TieringError::Superseded => Some(Cause::Superseded),
             TieringError::AwaitsTakeover => Some(Cause::AwaitsTakeover),
             TieringError::Outdated => Some(Cause::Outdated),
+            TieringError::Disputed => Some(Cause::Disputed),
             TieringError::Bucket(_)
             | TieringError::Denied(_)
             | TieringError::IgnoresConditions

@@ -1,22 +1,18 @@
 //! Which copy of a cluster owns the bucket.
 //!
-//! ```text
-//! name    leases/INCARNATION-SEQUENCE      hexadecimal
-//! lease   token:u64 CRC32C:u32
-//! ```
-//!
 //! The controller commits a random token, and a broker then creates its object. So metadata that lacks the bucket's newest
 //! lease belongs to another history. Two copies draw different tokens for the next sequence number, and one of them wins.
+//! The loser may be the original, so it disputes the incarnation. The winner then sweeps nothing until an operator decides.
 
 use futures::TryStreamExt;
 use millrace_metadata::tiering::{BucketClaim, BucketLease, TieringCommand};
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, RequestError};
 use crate::claim;
 use crate::error::TieringError;
+use crate::format::lease::{FOLDER, decode, dispute_name, encode, name, parse_name};
 use crate::host::Host;
 
-const FOLDER: &str = "leases";
 /// A listing that overlaps renewals must still find one of the newest.
 const KEPT: usize = 8;
 /// A broker that has just started may be a clone, so the original gets this many upload intervals to renew first.
@@ -27,35 +23,31 @@ const MIN_EXPIRY_MS: i64 = 10_000;
 
 /// How the bucket's newest lease relates to the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stored {
+enum Stored {
     Earlier,
     Same,
     /// Another history has written it, or the metadata is stale.
     Unknown,
 }
 
-fn name(incarnation: u32, sequence: u64) -> String {
-    format!("{FOLDER}/{incarnation:08x}-{sequence:016x}")
+/// A bucket that has no lease of another history.
+pub(crate) struct Checked {
+    /// The lease in the metadata.
+    lease: Option<BucketLease>,
+    stored: Stored,
+    /// Another copy has lost the lease, and may need every object.
+    pub is_disputed: bool,
 }
 
-fn parse_name(text: &str) -> Option<(u32, u64)> {
-    let (incarnation, sequence) = text.split_once('/')?.1.split_once('-')?;
-    let incarnation = u32::from_str_radix(incarnation, 16).ok()?;
-    let sequence = u64::from_str_radix(sequence, 16).ok()?;
-    (name(incarnation, sequence) == text).then_some((incarnation, sequence))
-}
-
-fn encode(token: u64) -> Vec<u8> {
-    let token = token.to_be_bytes();
-    [&token[..], &crc_fast::crc32_iscsi(&token).to_be_bytes()].concat()
+async fn list(bucket: &dyn Bucket) -> Result<Vec<String>, TieringError> {
+    Ok(bucket.list_objects(FOLDER).try_collect().await?)
 }
 
 /// The incarnations and sequence numbers, oldest first.
-async fn list(bucket: &dyn Bucket) -> Result<Vec<(u32, u64)>, TieringError> {
-    let names: Vec<String> = bucket.list_objects(FOLDER).try_collect().await?;
+fn sorted_ids(names: &[String]) -> Vec<(u32, u64)> {
     let mut ids: Vec<_> = names.iter().filter_map(|name| parse_name(name)).collect();
     ids.sort_unstable();
-    Ok(ids)
+    ids
 }
 
 async fn compare(
@@ -75,11 +67,8 @@ async fn compare(
 
     let name = name(own.0, own.1);
     let bytes = bucket.get_object(&name, None).await?.ok_or(TieringError::Interrupted)?;
-    match bytes.first_chunk().copied().map(u64::from_be_bytes) {
-        Some(token) if token == lease.token => Ok(Stored::Same),
-        Some(token) if bytes == encode(token) => Ok(Stored::Unknown),
-        _ => Err(TieringError::Damaged(name)),
-    }
+    let token = decode(&bytes).ok_or(TieringError::Damaged(name))?;
+    Ok(if token == lease.token { Stored::Same } else { Stored::Unknown })
 }
 
 /// The lease in the metadata, which must still have `claim`.
@@ -92,11 +81,12 @@ fn current(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, 
     }
 }
 
-/// Releases the claim if the bucket belongs to another history. Otherwise returns the lease that it has compared.
-pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<(Option<BucketLease>, Stored), TieringError> {
+/// Releases the claim if the bucket belongs to another history.
+pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<Checked, TieringError> {
     let bucket = &*host.objects().bucket;
     let accepted = current(host, claim)?.map_or(0, |lease| lease.sequence - 1);
-    let newest = list(bucket).await?.pop();
+    let names = list(bucket).await?;
+    let newest = sorted_ids(&names).pop();
     if accepted > 0 && newest < Some((claim.generation.incarnation, accepted)) {
         return Err(TieringError::BucketBehind);
     }
@@ -105,26 +95,40 @@ pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<(Optio
         let lease = current(host, claim)?;
         let stored = compare(bucket, newest, claim, lease).await?;
         if stored != Stored::Unknown {
-            return Ok((lease, stored));
+            let is_disputed = names.contains(&dispute_name(claim.generation.incarnation));
+            return Ok(Checked { lease, stored, is_disputed });
         }
         if !host.has_leases() {
             return Err(TieringError::AwaitsTakeover);
         }
 
-        // The controller ignores this if it has a later lease.
-        host.submit(TieringCommand::Release { token: lease.map_or(claim.token, |lease| lease.token) }).await?;
+        // With a claim, this only brings the metadata up to date.
+        host.submit(TieringCommand::Begin).await?;
+        if current(host, claim)? == lease {
+            release(host, claim, lease.map_or(claim.token, |lease| lease.token)).await?;
+        }
+    }
+}
+
+/// The dispute comes first, because a released claim is never checked again.
+async fn release(host: &impl Host, claim: BucketClaim, token: u64) -> Result<(), TieringError> {
+    let name = dispute_name(claim.generation.incarnation);
+    match host.objects().bucket.create_object(&name, encode(token).into()).await {
+        // A copy that may not write is not meant to own the bucket.
+        Ok(_) | Err(RequestError::Denied(_)) => host.submit(TieringCommand::Release { token }).await,
+        Err(error) => Err(error.into()),
     }
 }
 
 /// Succeeds if the bucket's newest claim and lease are of this history.
-pub(crate) async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+pub(crate) async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<Checked, TieringError> {
     claim::verify(&*host.objects().bucket, claim).await?;
-    check(host, claim).await.map(drop)
+    check(host, claim).await
 }
 
 /// Returns a lease that the bucket has accepted, and that is no older than the current one.
 async fn store(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, TieringError> {
-    let (lease, stored) = check(host, claim).await?;
+    let Checked { lease, stored, .. } = check(host, claim).await?;
     let Some(lease) = lease.filter(|_| stored == Stored::Earlier) else { return Ok(lease) };
 
     // Success proves nothing: another history's lease of this name may have expired.
@@ -132,7 +136,7 @@ async fn store(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLeas
     host.objects().bucket.create_object(&name, encode(lease.token).into()).await?;
 
     // Only an accepted lease is renewed.
-    let (later, stored) = check(host, claim).await?;
+    let Checked { lease: later, stored, .. } = check(host, claim).await?;
     if stored == Stored::Same || later != Some(lease) { Ok(Some(lease)) } else { Err(TieringError::Missing(name)) }
 }
 
@@ -154,7 +158,7 @@ pub fn is_renewed_since_start(host: &impl Host) -> bool {
 
 /// Whether the bucket has such a renewal. Storing it here would also confirm an abandoned copy of the bucket.
 pub(crate) async fn confirm(host: &impl Host, claim: BucketClaim) -> Result<bool, TieringError> {
-    Ok(is_renewed_since_start(host) && check(host, claim).await?.1 == Stored::Same)
+    Ok(is_renewed_since_start(host) && check(host, claim).await?.stored == Stored::Same)
 }
 
 /// Measures the age of the lease on one broker's monotonic clock, at most from its start.
@@ -189,7 +193,7 @@ impl Timer {
 
 /// Deletes the old leases, several at a time.
 pub async fn expire(bucket: &dyn Bucket) -> Result<(), TieringError> {
-    let ids = list(bucket).await?;
+    let ids = sorted_ids(&list(bucket).await?);
     if ids.len() >= 2 * KEPT {
         bucket.delete_objects(ids[..ids.len() - KEPT].iter().map(|id| name(id.0, id.1)).collect()).await?;
     }

@@ -89,10 +89,13 @@ pub struct Swept {
 /// Reports the missing objects, and deletes the unused ones.
 pub async fn audit_and_run(host: &impl Host, claim: BucketClaim) -> Result<Swept, TieringError> {
     // A copy that was rolled back needs objects that the later snapshots do not reach. In a wrong bucket, everything is missing.
-    lease::check_owner(host, claim).await?;
+    let checked = lease::check_owner(host, claim).await?;
 
     if host.has_leases() {
         damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+    }
+    if checked.is_disputed {
+        return Err(TieringError::Disputed);
     }
     run(host.objects(), claim, &host.settings(), host.now_ms()).await
 }

@@ -22,7 +22,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// `None` if the cluster owns the bucket, or is about to claim it.
+    /// `None` if the cluster owns the bucket without a dispute, or is about to claim it.
     pub async fn new(host: &impl Host) -> Result<Option<Plan>, TieringError> {
         let bucket = &*host.objects().bucket;
         let Some(claim) = host.image().tiering().claim() else { return Ok(None) };
@@ -30,7 +30,8 @@ impl Plan {
         let is_new = claim.generation.number == 0 && newest < Some(claim.generation.incarnation);
 
         match lease::check_owner(host, claim).await {
-            Ok(()) => return Ok(None),
+            Ok(checked) if checked.is_disputed => {}
+            Ok(_) => return Ok(None),
             Err(TieringError::Unclaimed) if is_new => return Ok(None),
             Err(error) if error.cause().is_none() => return Err(error),
             Err(_) => check_related(host, claim, newest.unwrap_or(0)).await?,
@@ -53,15 +54,22 @@ impl Plan {
         }
         damage::report(host, &self.losses).await?;
 
-        let image = host.image();
-        let claim = image.tiering().claim().filter(|claim| claim.token == self.claim.token);
-        if !claim.ok_or(TieringError::Interrupted)?.is_rolled_back {
-            host.submit(TieringCommand::Release { token: image.tiering().newest_token().unwrap_or_default() }).await?;
-        }
-
+        self.release(host).await?;
         host.submit(TieringCommand::Reclaim { incarnation: self.incarnation }).await?;
         let is_replaced = host.image().tiering().claim().is_some_and(|claim| claim.token != self.claim.token);
         if is_replaced { Ok(()) } else { Err(TieringError::Interrupted) }
+    }
+
+    /// The controller ignores a release that a renewal has overtaken.
+    async fn release(&self, host: &impl Host) -> Result<(), TieringError> {
+        loop {
+            let image = host.image();
+            let claim = image.tiering().claim().filter(|claim| claim.token == self.claim.token);
+            if claim.ok_or(TieringError::Interrupted)?.is_rolled_back {
+                return Ok(());
+            }
+            host.submit(TieringCommand::Release { token: image.tiering().newest_token().unwrap_or_default() }).await?;
+        }
     }
 }
 

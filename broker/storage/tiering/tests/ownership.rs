@@ -125,6 +125,7 @@ impl Host for History {
         let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch };
 
         self.image.borrow_mut().apply(&match command {
+            TieringCommand::Begin => return Ok(()),
             TieringCommand::Renew { .. } => Record::BucketLease(Box::new(lease)),
             TieringCommand::Release { .. } => {
                 Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM }))
@@ -353,7 +354,7 @@ fn a_lost_lease_stops_eviction_without_the_controller() {
 }
 
 #[test]
-fn a_copy_does_not_sweep_from_the_snapshots_of_a_later_history() {
+fn neither_copy_sweeps_once_one_has_lost_the_lease() {
     let (owner, _) = confirmed();
     let copy = History { broker_epoch: 2, ..owner.clone() };
     upload(&copy, 1, Some(intact_root()));
@@ -364,7 +365,8 @@ fn a_copy_does_not_sweep_from_the_snapshots_of_a_later_history() {
     finish(snapshots::write(&*owner.objects.bucket, &later, 1, 0)).unwrap();
 
     assert!(matches!(finish(sweep::audit_and_run(&copy, CLAIM)), Err(TieringError::AwaitsTakeover)));
-    assert_eq!(finish(sweep::audit_and_run(&owner, CLAIM)).unwrap().deleted_objects, 1);
+    assert!(matches!(finish(sweep::audit_and_run(&owner, CLAIM)), Err(TieringError::Disputed)));
+    assert_eq!(finish(sweep::run(&owner.objects, CLAIM, &owner.settings(), 0)).unwrap().deleted_objects, 1);
 }
 
 #[test]

@@ -11,8 +11,10 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use millrace_metadata::NodeId;
+use millrace_metadata::tiering::BucketClaim;
 use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
 use millrace_tiering::format::DATA_FOLDER;
+use millrace_tiering::format::lease::dispute_name;
 use millrace_tiering::{Objects, PageCache};
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
@@ -66,6 +68,10 @@ pub struct SimBucket {
 }
 
 impl SimBucket {
+    pub fn is_disputed(&self, claim: BucketClaim) -> bool {
+        self.stored.objects.lock().contains_key(&dispute_name(claim.generation.incarnation))
+    }
+
     pub fn new(seed: u64, mutation: Option<Mutation>) -> Arc<SimBucket> {
         let state = BucketState {
             now_ms: 0,

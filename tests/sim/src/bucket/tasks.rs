@@ -274,7 +274,11 @@ impl Context {
     /// The operator's command.
     async fn take_over(&self) -> Result<(), TieringError> {
         if self.maintains_bucket()
-            && self.image().tiering().claim().is_some_and(|claim| claim.is_rolled_back)
+            && self
+                .image()
+                .tiering()
+                .claim()
+                .is_some_and(|claim| claim.is_rolled_back || self.bucket.is_disputed(claim))
             && let Some(plan) = takeover::Plan::new(self).await?
         {
             plan.run(self, false).await?;

@@ -21,7 +21,7 @@ const BEHIND_MS: i64 = 300_000;
 const BEHIND_INTERVALS: i64 = 10;
 
 /// By the kind of the failure, in the order of the findings.
-const REMEDIES: [(&str, Severity, &str); 13] = [
+const REMEDIES: [(&str, Severity, &str); 14] = [
     (
         "foreign",
         Severity::Problem,
@@ -51,6 +51,12 @@ const REMEDIES: [(&str, Severity, &str); 13] = [
         Severity::Warning,
         "Nothing is uploaded or evicted, and the disks fill. If this cluster replaces the original, stop that one and run \
          `millrace backup take-over`. Do not run it on a clone or in a drill.",
+    ),
+    (
+        "disputed",
+        Severity::Warning,
+        "Deleted records stay in the bucket, because the other copy may need them. The copy that does not take the \
+         bucket over loses the records that it has evicted.",
     ),
     (
         "damage",

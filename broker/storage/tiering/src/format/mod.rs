@@ -1,6 +1,7 @@
 //! The stored form of everything in the bucket. All numbers are big-endian.
 
 mod block;
+pub mod lease;
 mod location;
 mod page;
 pub(crate) mod snapshot_id;
