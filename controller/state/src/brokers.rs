@@ -12,7 +12,7 @@ use crate::configs::init_cluster_min_isr;
 use crate::draft::elr_enabled;
 use crate::election::sweep;
 use crate::features::supports;
-use crate::{Cx, Defaults, Draft, disable_tiering, maintenance, operations};
+use crate::{Cx, Defaults, Draft, disable_tiering, maintenance, operations, tiering};
 
 /// Registers a new incarnation or amends the current one. A new incarnation stays fenced until a heartbeat shows that
 /// it has caught up.
@@ -204,6 +204,7 @@ pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> 
     maintenance::release_broker(draft, id);
     draft.push(Record::UnregisterBroker { id, epoch: broker.epoch });
     disable_tiering::release_broker(draft, defaults);
+    tiering::release_broker(draft, defaults);
     Ok(())
 }
 

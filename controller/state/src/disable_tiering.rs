@@ -11,7 +11,7 @@ use millrace_metadata::names::is_service_state;
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{Image, Record, TopicId, TopicImage};
 
-use crate::partition_change::ChangeBuilder;
+use crate::partition_change::update_partition;
 use crate::{Defaults, Draft, tiering};
 
 /// Precedes the setting that turns tiering off.
@@ -121,14 +121,6 @@ fn advance(draft: &mut Draft, key: (TopicId, i32), defaults: &Defaults) {
     if chosen.is_some() && tiering.local_starts(key).replicas.iter().any(|it| tiering.missing_history(key, it.node) > 0)
     {
         begin_leader_epoch(draft, key);
-    }
-}
-
-/// The reports affect the election, and the end of a reassignment.
-fn update_partition(draft: &mut Draft, key: (TopicId, i32), defaults: &Defaults) {
-    let topic = draft.image().topic_by_id(&key.0);
-    if let Some(change) = topic.and_then(|topic| ChangeBuilder::new(draft, topic, key.1, defaults)?.build()) {
-        draft.push(change);
     }
 }
 

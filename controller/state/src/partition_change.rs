@@ -1,10 +1,11 @@
 //! Builds partition change records: reassignment completion, ELR, leader election and epochs (`PartitionChangeBuilder`,
 //! KIP-966).
 
-use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION, ONE_HISTORY};
+use millrace_metadata::features::{LOCAL_STARTS, LOG_REPORTS, MILLRACE_VERSION, ONE_HISTORY};
+use millrace_metadata::names::is_service_state;
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
-use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicImage};
+use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId, TopicImage};
 
 use crate::Defaults;
 use crate::draft::{Draft, elr_enabled, min_isr, unclean_allowed};
@@ -44,6 +45,14 @@ pub(crate) struct ChangeBuilder<'a> {
     unclean_shutdown: Option<NodeId>,
     /// A replica whose disk is lost.
     lost: Option<NodeId>,
+}
+
+/// Runs the election and ends the reassignment that a change of the tiering state allows.
+pub(crate) fn update_partition(draft: &mut Draft, key: (TopicId, i32), defaults: &Defaults) {
+    let topic = draft.image().topic_by_id(&key.0);
+    if let Some(change) = topic.and_then(|topic| ChangeBuilder::new(draft, topic, key.1, defaults)?.build()) {
+        draft.push(change);
+    }
 }
 
 impl<'a> ChangeBuilder<'a> {
@@ -211,15 +220,19 @@ impl<'a> ChangeBuilder<'a> {
         self.removing.clear();
     }
 
-    /// Whether tiering is being disabled, and the `staying` ISR may lack records of a replica that is removed.
+    /// Whether a replica that is removed may have records that neither the `staying` ISR nor the bucket keeps.
     fn may_remove_history(&self, staying: &Nodes) -> bool {
         let key = (self.topic.id, self.index);
         let tiering = self.image.tiering();
-        if !tiering.is_disabling(&key.0) || tiering.head(key).is_none() || self.removing.is_empty() {
-            return false;
+        let Some(head) = tiering.head(key).filter(|_| !self.removing.is_empty()) else { return false };
+        if tiering.is_disabling(&key.0) {
+            return !staying.iter().any(|node| self.has_reported_start(*node) && self.missing_history(*node) == 0);
         }
 
-        !staying.iter().any(|node| self.has_reported_start(*node) && self.missing_history(*node) == 0)
+        tiering.damage(key).is_some_and(|damage| damage.end > head.start)
+            && self.image.level(MILLRACE_VERSION) >= LOCAL_STARTS
+            && !is_service_state(&self.topic.name)
+            && self.removing.iter().any(|node| self.image.broker(*node).is_some())
     }
 
     fn staying(&self, nodes: &Nodes) -> Nodes {

@@ -7,8 +7,9 @@ use millrace_metadata::tiering::{
 };
 use millrace_metadata::{ApiError, Image, NodeId, Record, TopicId};
 
+use crate::partition_change::update_partition;
 use crate::validation::invalid_config;
-use crate::{Cx, Draft};
+use crate::{Cx, Defaults, Draft};
 
 const FEATURE: &str = "Tiered topics";
 
@@ -63,7 +64,7 @@ pub(crate) fn decide(
         }
         (TieringCommand::SetDamage { updates }, Some(_)) => {
             for update in updates {
-                set_damage(draft, update);
+                set_damage(draft, update, cx.defaults);
             }
         }
         _ => {}
@@ -87,7 +88,7 @@ fn renew(draft: &mut Draft, holder: NodeId, cx: &mut Cx<'_>) {
     draft.push(Record::BucketLease(Box::new(lease)));
 }
 
-fn set_damage(draft: &mut Draft, update: &DamageUpdate) {
+fn set_damage(draft: &mut Draft, update: &DamageUpdate, defaults: &Defaults) {
     let current = draft.image().tiering().damage((update.topic, update.partition));
     let damage = if current == update.expected {
         update.damage
@@ -97,6 +98,15 @@ fn set_damage(draft: &mut Draft, update: &DamageUpdate) {
 
     if damage != current {
         draft.push(Record::BucketDamage { topic: update.topic, index: update.partition, damage });
+        update_partition(draft, (update.topic, update.partition), defaults);
+    }
+}
+
+/// Ends the reassignments that have kept a broker, which is now unregistered, because of damage.
+pub(crate) fn release_broker(draft: &mut Draft, defaults: &Defaults) {
+    let image = draft.image().clone();
+    for (key, _) in image.tiering().damaged() {
+        update_partition(draft, *key, defaults);
     }
 }
 

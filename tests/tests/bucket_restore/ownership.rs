@@ -263,3 +263,22 @@ fn a_clean_stop_of_one_broker_makes_all_acknowledged_records_restorable() -> Res
     assert_eq!(read_committed(&new, TOPIC, 0)?.len(), 2);
     Ok(())
 }
+
+#[test]
+fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_new_replica() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(2))?;
+    old.create_topic(TOPIC, 1, 1, &[TIERED])?;
+    append(&mut old, TOPIC)?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+
+    let other = 3 - old.leader(TOPIC, 0)?;
+    assert_eq!(bucket.try_restore(bucket.scratch("new"), &["--yes"])?.0, 0);
+    let loss = "failed to upload to the bucket: another cluster was restored";
+    old.wait(loss, TIMEOUT, |old| Ok(old.log_text(other).contains(loss).then_some(())))?;
+
+    assert_eq!(old.connect(other)?.reassign(TOPIC, 0, Some(&[other]))?, 0);
+    old.wait("the reassignment", TIMEOUT, |old| Ok((old.leaders(TOPIC)?[0].replicas == [other]).then_some(())))?;
+    assert_eq!(offset(&mut old, TOPIC, EARLIEST_LOCAL)?, 0);
+    Ok(())
+}

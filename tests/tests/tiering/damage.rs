@@ -3,12 +3,12 @@
 use std::fs;
 
 use anyhow::Result;
-use millrace_tests::cluster::Plan;
 use millrace_tests::cluster::failover::lead;
-use millrace_tests::harness::Peer;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Dir, Peer};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, files_with, label, single_node, start,
     start_with, wait_logged, write,
 };
 
@@ -78,4 +78,50 @@ fn an_emptied_bucket_is_noticed_before_the_next_sweep() -> Result<()> {
     configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
     cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
     check(&cluster, TOPIC, 0..50)
+}
+
+#[test]
+fn truncated_objects_are_uploaded_again() -> Result<()> {
+    let (bucket, mut cluster) = start_with(single_node(), &[("remote.log.erasure.deadline.ms", "86400000")])?;
+    cluster.create_topic(TOPIC, 1, 1, &COPIED)?;
+    write(&cluster, TOPIC, 0..50)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    for path in files(&bucket.path().join("data")) {
+        fs::write(path, "")?;
+    }
+    wait_logged(&mut cluster, "the damage begins at offset 0 and ends before 50")?;
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 0..50)
+}
+
+/// Only the stopped broker 2 has the first records, because broker 1 has evicted them and the bucket has lost them.
+fn with_last_copy_on_follower() -> Result<(Dir, Cluster)> {
+    let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &[])?;
+    lead(&mut cluster, TOPIC, 1)?;
+    write(&cluster, TOPIC, 0..10_000)?;
+    cluster.stop(2)?;
+    write(&cluster, TOPIC, 10_000..10_100)?;
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    files_with(bucket.path(), &label(0)).iter().try_for_each(fs::remove_file)?;
+    wait_logged(&mut cluster, "the damage begins at offset 0")?;
+    Ok((bucket, cluster))
+}
+
+#[test]
+fn neither_a_catch_up_nor_a_reassignment_discards_the_last_copy() -> Result<()> {
+    let (_bucket, mut cluster) = with_last_copy_on_follower()?;
+    assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[1]))?, 0);
+    assert_eq!(cluster.connect(1)?.reassigning()?.len(), 1);
+
+    cluster.start_node(2)?;
+    wait_logged(&mut cluster, "may have the last copy of offsets 0 to")?;
+    assert!(cluster.connect(2)?.log_bytes(TOPIC)? > 10_000_000);
+
+    delete_records(&cluster, TOPIC, 10_100)?;
+    cluster.wait("the reassignment", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].replicas == [1]).then_some(())))
 }

@@ -74,11 +74,16 @@ impl FetcherManager {
     fn skips_uploaded(&self, partition: &Partition) -> bool {
         let Some(head) = partition.log().remote_head().filter(|head| head.root.is_some()) else { return false };
         let end = partition.log_end_offset();
+        let image = self.shared.image();
+        // The owner's sweeps would delete the skipped records.
+        let is_read_only = image.tiering().claim().is_some_and(|claim| claim.is_rolled_back)
+            || self.shared.pending.uploads.lock().has_ended;
 
         self.shared.remote.get().is_some()
             && self.shared.settings().follower_skips_uploaded
-            && self.shared.image().tiering().damage(partition.key()).is_none()
-            && !self.shared.image().tiering().is_disabling(&partition.topic_id())
+            && !is_read_only
+            && image.tiering().damage(partition.key()).is_none()
+            && !image.tiering().is_disabling(&partition.topic_id())
             && !is_service_state(partition.topic())
             && end == partition.local_start_offset()
             && end < head.end

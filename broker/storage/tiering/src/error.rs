@@ -24,6 +24,12 @@ pub enum TieringError {
     #[error("the damage begins at offset {} and ends before {}: {cause}", .damage.start, .damage.end)]
     Unreadable { damage: Damage, cause: Box<TieringError> },
     #[error(
+        "this replica may have the last copy of offsets {} to {}, which the bucket has lost; put the object back, or delete the records",
+        .0.start,
+        .0.end - 1
+    )]
+    LastCopy(Damage),
+    #[error(
         "the bucket lacks this cluster's claim; give all brokers the same rsm.config.url, and share a directory between them; if only the claim is lost, run `millrace backup take-over`"
     )]
     Unclaimed,
@@ -107,9 +113,10 @@ impl TieringError {
 
     pub fn cause(&self) -> Option<Cause> {
         match self {
-            TieringError::Missing(_) | TieringError::Damaged(_) | TieringError::Unreadable { .. } => {
-                Some(Cause::Damage)
-            }
+            TieringError::Missing(_)
+            | TieringError::Damaged(_)
+            | TieringError::Unreadable { .. }
+            | TieringError::LastCopy(_) => Some(Cause::Damage),
             TieringError::Unclaimed | TieringError::BucketBehind => Some(Cause::Unclaimed),
             TieringError::Foreign(_) => Some(Cause::Foreign),
             TieringError::Superseded => Some(Cause::Superseded),

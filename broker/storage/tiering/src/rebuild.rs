@@ -23,8 +23,15 @@ pub async fn run(
         return rebuild_leader(objects, replicas, rebuild, now_ms).await;
     }
 
-    let followed = async { Ok(replicas.follow_from(rebuild, load_state(objects, rebuild.head.root).await?)?) };
-    followed.await.inspect_err(|_| replicas.follow_without_bucket(rebuild))
+    rebuild_follower(objects, replicas, rebuild).await.inspect_err(|_| replicas.follow_without_bucket(rebuild))
+}
+
+async fn rebuild_follower(objects: &Objects, replicas: &ReplicaManager, rebuild: &Rebuild) -> Result<(), TieringError> {
+    let state = load_state(objects, rebuild.head.root).await?;
+    match rebuild.discarded_damage() {
+        Some(damage) => Err(TieringError::LastCopy(damage)),
+        None => Ok(replicas.follow_from(rebuild, state)?),
+    }
 }
 
 async fn rebuild_leader(

@@ -295,6 +295,18 @@ fn a_lost_root_is_reported_before_the_first_eviction() {
 }
 
 #[test]
+fn a_lost_root_is_reported_beside_earlier_damage() {
+    for (start, end) in [(0, 3), (3, 7), (7, 10)] {
+        let (owner, _) = confirmed();
+        let (topic, index) = upload(&owner, 1, None);
+        owner.image.borrow_mut().apply(&Record::BucketDamage { topic, index, damage: Some(Damage { start, end }) });
+
+        assert!(may_evict(&owner));
+        assert_eq!(owner.image().tiering().damage((topic, index)), Some(Damage { start: 0, end: 10 }));
+    }
+}
+
+#[test]
 fn a_root_that_cannot_be_read_stops_eviction_and_is_reported() {
     let server = Arc::<Server>::default();
     let owner = original_on(server.clone());

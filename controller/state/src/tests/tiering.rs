@@ -367,3 +367,26 @@ fn damage_shrinks_only_for_a_broker_that_knows_all_of_it() {
     alter(&mut cluster, &[DISABLE, CONFIRM]).unwrap();
     assert_eq!(cluster.image.tiering().damaged().count(), 0);
 }
+
+#[test]
+fn a_reassignment_keeps_its_old_replicas_until_the_damage_or_their_brokers_are_gone() {
+    for is_repaired in [true, false] {
+        let mut cluster = tiered_on(&[1, 2, 3]);
+        assert!(upload_to(&mut cluster, "t", 100));
+        let topic = cluster.image.topic_id("t").unwrap();
+        let lost = DamageUpdate { topic, partition: 0, expected: None, damage: Some(Damage { start: 10, end: 20 }) };
+        send(&mut cluster, 1, TieringCommand::SetDamage { updates: vec![lost] }).unwrap();
+
+        super::partitions::reassign(&mut cluster, "t", Some(&[1, 2])).unwrap();
+        cluster.fence(3);
+        assert_eq!(cluster.partition("t").replicas.len(), 3);
+
+        if is_repaired {
+            let updates = vec![DamageUpdate { expected: lost.damage, damage: None, ..lost }];
+            send(&mut cluster, 1, TieringCommand::SetDamage { updates }).unwrap();
+        } else {
+            cluster.run(&Command::UnregisterBroker { broker: 3 });
+        }
+        assert_eq!(cluster.partition("t").replicas[..], [1, 2]);
+    }
+}

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millrace_log::{PartitionLog, RemoteState, Replacement};
-use millrace_metadata::tiering::RemoteHead;
+use millrace_metadata::tiering::{Damage, RemoteHead};
 
 use crate::follower::FollowError;
 use crate::high_watermark::LogObserver;
@@ -36,6 +36,15 @@ impl Rebuild {
     /// Whether a link continues the log, so that the leader must not use an offset for a batch of its own.
     pub fn is_copy(&self) -> bool {
         matches!(self.partition.locked_state().writer, Writer::Link | Writer::Nobody)
+    }
+
+    /// The offsets that the bucket has lost, and that a follower would discard with its log.
+    pub fn discarded_damage(&self) -> Option<Damage> {
+        let partition = &self.partition;
+        let damage = partition.shared().image().tiering().damage(partition.key())?;
+        let start = damage.start.max(self.head.start).max(partition.local_start_offset());
+        let end = damage.end.min(partition.log_end_offset());
+        (start < end && partition.log_end_offset() < self.head.end).then_some(Damage { start, end })
     }
 
     /// Creates an empty log for about `bytes` of batches.

@@ -43,6 +43,9 @@ mod tests {
 
         assert_eq!(bucket.get_object("a/b/1", Some(1..4)).await.unwrap().unwrap(), "ell");
         assert_eq!(bucket.get_object("a/b/1", Some(3..9)).await.unwrap().unwrap(), "lo");
+        for (name, range) in [("a/b/1", 5..9), ("a/b/1", 7..9), ("ab/3", 0..1)] {
+            assert_eq!(bucket.get_object(name, Some(range)).await.unwrap().unwrap(), "");
+        }
         assert_eq!(bucket.get_object("a/2", None).await.unwrap().unwrap(), "first");
         assert_eq!(list(bucket, "a").await, ["a/2", "a/b/1"]);
 

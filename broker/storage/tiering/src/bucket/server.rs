@@ -69,6 +69,16 @@ impl ServerBucket {
         }
     }
 
+    /// Tells a truncated object from an outage, for which `object_store` has the same kind of error.
+    async fn ends_before(&self, name: &str, range: Option<Range<u64>>) -> bool {
+        let Some(range) = range else { return false };
+        let store = self.store.clone();
+        let path = Path::from(name);
+
+        let found = within(REQUEST_TIMEOUT, self.read(async move { store.head(&path).await })).await;
+        matches!(found, Ok(Ok(object)) if object.size <= range.start)
+    }
+
     /// Returns false if `mode` is `Create` and the object exists.
     async fn write(&self, path: Path, payload: PutPayload, mode: PutMode) -> Result<bool, RequestError> {
         let directory = match &self.backend {
@@ -116,13 +126,14 @@ impl Bucket for ServerBucket {
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         Box::pin(async move {
-            let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
+            let options = GetOptions { range: range.clone().map(Into::into), ..GetOptions::default() };
             let store = self.store.clone();
             let path = Path::from(name);
             let opened = self.read(async move { store.get_opts(&path, options).await });
             let response = match within(REQUEST_TIMEOUT, opened).await? {
                 Ok(response) => response,
                 Err(Error::NotFound { .. }) => return Ok(None),
+                Err(Error::Generic { .. }) if self.ends_before(name, range).await => return Ok(Some(Bytes::new())),
                 Err(error) => return Err(failed(error)),
             };
 

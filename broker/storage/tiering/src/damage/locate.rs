@@ -41,10 +41,12 @@ pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringEr
     Ok(losses)
 }
 
-/// One root from each object that has any, oldest first. Leaves out the partitions with known damage.
+/// One root from each object that has any, oldest first. Leaves out the partitions whose damage allows no eviction.
 fn roots(image: &Image) -> Vec<Location> {
-    let intact = image.tiering().heads().filter(|(key, _)| image.tiering().damage(**key).is_none());
-    let mut roots = Vec::from_iter(intact.filter_map(|(_, head)| head.root));
+    let evictable = image.tiering().heads().filter(|(key, head)| {
+        image.tiering().damage(**key).is_none_or(|damage| damage.start > head.start || damage.end < head.end)
+    });
+    let mut roots = Vec::from_iter(evictable.filter_map(|(_, head)| head.root));
     roots.sort_unstable();
     roots.dedup_by_key(|root| root.object);
     roots

@@ -68,7 +68,14 @@ impl Verifier {
                 continue;
             }
 
-            let remaining = verify(&uncached, &head, known, partition.local_start_offset()).await?;
+            let remaining = match verify(&uncached, &head, known, partition.local_start_offset()).await {
+                // One archived object must not delay the repair of the other partitions.
+                Err(error @ TieringError::Denied(_)) => {
+                    status.fail(Activity::Verification(key), &error, host.now_ms());
+                    continue;
+                }
+                verified => verified?,
+            };
             let damage = remaining.as_ref().map(|remaining| remaining.damage);
             if damage != Some(known) {
                 submit(host, &[DamageUpdate { topic: key.0, partition: key.1, expected: Some(known), damage }]).await?;
