@@ -160,9 +160,9 @@ fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Resu
     check(&cluster, TOPIC, 0..3_100)
 }
 
-#[test]
-fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> {
-    let (_bucket, mut cluster) = uploaded()?;
+/// The follower has evicted all records, and the leader would do so in its next round.
+fn evicted_on_follower() -> Result<(Dir, Cluster)> {
+    let (bucket, mut cluster) = uploaded()?;
     cluster.create_topic("clock", 1, 2, &COPIED)?;
     write(&cluster, "clock", 0..1)?;
     cluster.wait_uploaded("clock", 0, TIMEOUT)?;
@@ -185,7 +185,35 @@ fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> 
     cluster.wait("the follower's eviction", TIMEOUT, |cluster| {
         Ok((cluster.connect(2)?.log_bytes(TOPIC)? == 0).then_some(()))
     })?;
+    Ok((bucket, cluster))
+}
 
+#[test]
+fn a_local_retention_that_the_same_change_raises_counts() -> Result<()> {
+    let (_bucket, mut cluster) = evicted_on_follower()?;
+    configure(&cluster, &["set", "topic", TOPIC, "remote.log.delete.on.disable=true"])?;
+
+    turn_off(&cluster, "local.retention.ms=3600000")?;
+    wait_untiered(&mut cluster)?;
+    check(&cluster, TOPIC, 0..3_000)
+}
+
+#[test]
+fn the_local_retention_of_a_stopped_replica_does_not_run_on() -> Result<()> {
+    let (_bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    cluster.stop(1)?;
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    cluster.start_node(1)?;
+    wait_untiered(&mut cluster)?;
+    check(&cluster, TOPIC, 0..3_000)
+}
+
+#[test]
+fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> {
+    let (_bucket, mut cluster) = evicted_on_follower()?;
     turn_off(&cluster, "remote.log.delete.on.disable=true")?;
     write(&cluster, TOPIC, 3_000..3_100)?;
     wait_untiered(&mut cluster)?;

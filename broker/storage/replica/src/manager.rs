@@ -255,7 +255,6 @@ impl ReplicaManager {
         let opened = self.open_missing(&topics, applied.as_deref(), image.index, configs);
         self.pause_new_partitions();
         self.apply_remote_heads(&before, image);
-        self.keep_local_retentions(&before, image);
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
         let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {

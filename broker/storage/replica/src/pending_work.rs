@@ -14,6 +14,25 @@ pub(crate) struct Seed {
     pub state: RemoteState,
 }
 
+/// A replica's local retention from before tiering was turned off.
+#[derive(Clone, Copy)]
+pub(crate) struct LastRetention {
+    pub limits: Retention,
+    /// Until when the other replicas may have applied it, in ms since 1970.
+    pub until_ms: i64,
+}
+
+impl LastRetention {
+    /// The limits, and the time at which to apply them. Neither a later time nor later records make them delete more.
+    pub fn at(self, now_ms: i64) -> (Retention, i64) {
+        if now_ms <= self.until_ms {
+            (self.limits, now_ms)
+        } else {
+            (Retention { bytes: -1, ..self.limits }, self.until_ms)
+        }
+    }
+}
+
 /// What eviction and cleaning must know of this broker's uploads.
 #[derive(Default)]
 pub(crate) struct UploadState {
@@ -45,8 +64,8 @@ pub(crate) struct PendingWork {
     pub starts: Mutex<BTreeMap<PartitionKey, i64>>,
     /// The offsets that replicas have skipped by starting from the bucket, until the metadata has them. 0 withdraws one.
     pub skipped: Mutex<BTreeMap<PartitionKey, i64>>,
-    /// The local retention from before tiering was turned off. The same change may have reset it.
-    pub last_retentions: Mutex<BTreeMap<PartitionKey, Retention>>,
+    /// Of the replicas that were evicting when tiering was turned off. The same change may have reset their settings.
+    pub last_retentions: Mutex<BTreeMap<PartitionKey, LastRetention>>,
     /// Held during an eviction, which may have begun before tiering was turned off.
     pub evicting: Mutex<()>,
 }

@@ -7,9 +7,11 @@ use millrace_metadata::config::RemoteConfig;
 use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION};
 use millrace_metadata::replica_logs::{LogReport, LogStatus};
 use millrace_metadata::{Image, PartitionImage};
+use millrace_store::StoreError;
 
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
+use crate::pending_work::LastRetention;
 
 impl ReplicaManager {
     /// Whether a report can become due without a new image.
@@ -56,17 +58,18 @@ impl ReplicaManager {
         skipped.iter().filter_map(|(key, offset)| report(image, *key, *offset, *offset)).collect()
     }
 
-    /// Call it before the settings of `next` are applied.
-    pub(crate) fn keep_local_retentions(&self, before: &Image, next: &Image) {
+    /// Call it before the settings of `next` are applied. `until_ms` is `None` unless this broker evicts.
+    pub(super) fn keep_local_retentions(&self, before: &Image, next: &Image, until_ms: Option<i64>) {
         let retentions = &self.shared().pending.last_retentions;
         retentions.lock().retain(|key, _| next.tiering().is_disabling(&key.0));
+        let Some(until_ms) = until_ms else { return };
 
         let disabled = next.tiering().disabling().filter(|id| !before.tiering().is_disabling(id));
         for topic in disabled.filter_map(|id| before.topic_by_id(id)) {
             for (index, _) in (0..).zip(&topic.partitions) {
                 let Ok(partition) = self.partition_by_id(&topic.id, index) else { continue };
-                let retention = partition.log().config().local_retention();
-                retentions.lock().insert(partition.key(), retention);
+                let limits = partition.log().config().local_retention();
+                retentions.lock().insert(partition.key(), LastRetention { limits, until_ms });
             }
         }
     }
@@ -106,12 +109,24 @@ impl Partition {
             return None;
         }
 
+        report(image, self.key(), offset, self.retained_offset(offset, now_ms).ok()?)
+    }
+
+    /// Where a log that starts at `offset` would start after one more eviction. A replica that was stopped, or could
+    /// not evict, keeps everything.
+    fn retained_offset(&self, offset: i64, now_ms: i64) -> Result<i64, StoreError> {
+        let last = self.shared().pending.last_retentions.lock().get(&self.key()).copied();
+        let Some((retention, time_ms)) = last.map(|last| last.at(now_ms)) else { return Ok(offset) };
+        let retained = self.log().retained_from(offset..self.intact_end(), retention, time_ms)?;
+
         let config = self.log().config();
+        if config.remote.local_retention == RemoteConfig::default().local_retention {
+            return Ok(retained);
+        }
+
+        // The change that turned tiering off may have raised it.
         let current = RemoteConfig { is_enabled: true, ..config.remote }.local_retention(config.retention());
-        let retention = self.shared().pending.last_retentions.lock().get(&self.key()).copied().unwrap_or(current);
-        let uploaded = offset..head.end.min(self.log_end_offset());
-        let retained_offset = self.log().retained_from(uploaded, retention, now_ms).ok()?;
-        report(image, self.key(), offset, retained_offset.max(offset))
+        self.log().retained_from(offset..retained, current, time_ms)
     }
 
     /// Such a replica keeps no history, and must not be awaited: the bucket may be gone for good.

@@ -11,6 +11,7 @@ use millrace_store::StoreError;
 
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
+use crate::pending_work::LastRetention;
 
 /// On a disk with less free space than this, each eviction halves the replicas, whatever their local retention.
 const LOW_SPACE_PERCENT: u64 = 10;
@@ -59,11 +60,12 @@ impl ReplicaManager {
     /// `now_ms` is wall-clock time. Blocks on disk.
     pub fn evict_before(&self, next: &Image, upload_interval_ms: i64, now_ms: i64) {
         let evicted_ms = self.shared().pending.uploads.lock().evicted_ms;
-        let Some(evicted_ms) = evicted_ms.filter(|_| !self.is_paused_for_backup()) else { return };
         // While the bucket fails, nobody evicts. The records that have stayed for that reason may be the only copy.
-        let followers_ms = evicted_ms.saturating_add(upload_interval_ms.saturating_mul(2));
-
+        let until_ms = evicted_ms.map(|ms| ms.saturating_add(upload_interval_ms.saturating_mul(2)));
         let current = self.shared().image();
+        self.keep_local_retentions(&current, next, until_ms);
+
+        let Some(until_ms) = until_ms.filter(|_| !self.is_paused_for_backup()) else { return };
         for key in next.tiering().changed_since(current.tiering()) {
             if next.tiering().head(key).is_none()
                 && next.partition_by_id(key).is_some()
@@ -71,9 +73,9 @@ impl ReplicaManager {
                 && partition.is_leader()
                 && self.may_evict(&partition)
             {
-                let retention = partition.log().config().local_retention();
-                let retention = if now_ms <= followers_ms { retention } else { Retention { bytes: -1, ..retention } };
-                partition.evict(retention, now_ms.min(followers_ms));
+                let last = LastRetention { limits: partition.log().config().local_retention(), until_ms };
+                let (retention, time_ms) = last.at(now_ms);
+                partition.evict(retention, time_ms);
             }
         }
     }
@@ -129,7 +131,12 @@ impl Partition {
 
     /// The offset below which this replica may evict.
     fn evictable_end(&self) -> i64 {
-        let end = self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()));
+        self.intact_end().min(self.high_watermark())
+    }
+
+    /// The offset up to which the bucket has this replica's records.
+    pub(super) fn intact_end(&self) -> i64 {
+        let end = self.log().remote_head().map_or(0, |head| head.end.min(self.log_end_offset()));
         match self.shared().image().tiering().damage(self.key()) {
             Some(damage) if self.local_start_offset() < damage.end => {
                 end.min(damage.start.max(self.local_start_offset()))
