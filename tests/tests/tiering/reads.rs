@@ -14,7 +14,9 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
-use super::fixture::{EVICTED, TIMEOUT, TOPIC, client, producer, read_from, single_node, start, value, write};
+use super::fixture::{
+    EVICTED, TIMEOUT, TOPIC, client, configure, producer, read_from, single_node, start, value, write,
+};
 
 const LOCAL: &str = "local";
 const FIRST_TIMESTAMP: i64 = 1_700_000_000_000;
@@ -209,4 +211,39 @@ fn one_fetch_serves_many_evicted_partitions_within_its_limit() -> Result<()> {
         }
     }
     Ok(())
+}
+
+#[test]
+fn a_lookup_of_a_local_time_needs_no_bucket_after_a_restart() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    // The highest evicted timestamp is not in the last eviction.
+    for time in [10, 30, 20] {
+        write_at(&cluster, FIRST_TIMESTAMP + time)?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    }
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=-2"])?;
+    for time in [25, 50, 40] {
+        write_at(&cluster, FIRST_TIMESTAMP + time)?;
+    }
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+    for time in [25, 30] {
+        assert_eq!(cluster.query_offset(TOPIC, 0, FIRST_TIMESTAMP + time)?.offset, 1);
+    }
+
+    cluster.kill9(1)?;
+    std::fs::remove_dir_all(bucket.path())?;
+    cluster.start_node(1)?;
+    cluster.query_offset(TOPIC, 0, LATEST)?;
+    for time in [FIRST_TIMESTAMP + 31, FIRST_TIMESTAMP + 50, MAX_TIMESTAMP] {
+        assert_eq!(cluster.connect(1)?.query_offset(TOPIC, 0, time)?.offset, 4, "{time}");
+    }
+    assert_ne!(cluster.connect(1)?.query_offset(TOPIC, 0, FIRST_TIMESTAMP + 30)?.error, 0);
+    Ok(())
+}
+
+fn write_at(cluster: &Cluster, timestamp: i64) -> Result<()> {
+    let producer = producer(cluster)?;
+    producer.send(BaseRecord::<(), _>::to(TOPIC).payload("value").timestamp(timestamp)).map_err(|(error, _)| error)?;
+    Ok(producer.flush(TIMEOUT)?)
 }

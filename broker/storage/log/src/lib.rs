@@ -11,6 +11,7 @@ pub mod dir;
 mod epoch_lookup;
 pub mod epochs;
 pub mod error;
+mod evicted_time;
 mod high_watermark;
 mod isolation;
 mod location;

@@ -357,6 +357,7 @@ fn delete_log(slot: &Slot) -> Result<(), StoreError> {
     rows::delete_assignment(&mut batch, slot.plog);
     rows::delete_state(&mut batch, slot.plog);
     rows::delete_append_times(&mut batch, slot.plog);
+    rows::set_evicted_time(&mut batch, slot.plog, None);
     rows::set_copy_origin(&mut batch, slot.plog, None);
     rows::set_unknown(&mut batch, slot.plog, false);
     rows::delete_high_watermark(&mut batch, slot.plog);

@@ -167,6 +167,8 @@ impl LogCopy {
                 rows::put_producer(&mut batch, self.plog.id(), id, row)
             })?;
             rows::put_assignment(&mut batch, self.plog.id(), &current);
+            let evicted_time = rows::get_evicted_time(&*location.dir.rows()?, location.plog.id())?;
+            rows::set_evicted_time(&mut batch, self.plog.id(), evicted_time);
 
             let to = self.slot();
             if manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {

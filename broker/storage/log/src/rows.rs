@@ -14,6 +14,7 @@
 //! 0x1a plog:u64                 → offset:i64   up to where the cleaner's checkpoint is known to be of this log
 //! 0x1b plog:u64                 → expiry offset:i64 unclean epoch:i64   see `copy_origin.rs`
 //! 0x1c plog:u64                 → nothing   the metadata has lost this log's assignment
+//! 0x1d plog:u64                 → local start:i64 timestamp:i64   see `evicted_time.rs`
 //! ```
 //!
 //! All numbers are big-endian, so the rows of one log are adjacent.
@@ -38,6 +39,7 @@ const APPEND_TIMES: u8 = 0x19;
 const VERIFIED_CLEAN_END: u8 = 0x1a;
 const COPY_ORIGIN: u8 = 0x1b;
 const UNKNOWN: u8 = 0x1c;
+const EVICTED_TIME: u8 = 0x1d;
 
 const VERSION: u8 = 1;
 
@@ -256,6 +258,18 @@ pub fn put_append_times(out: &mut KvBatch, plog: PlogId, marks: &[[i64; 3]]) {
 /// Separate from [`delete_state`], because batches cannot restore these times.
 pub fn delete_append_times(out: &mut KvBatch, plog: PlogId) {
     out.delete(key(APPEND_TIMES, plog));
+}
+
+pub(crate) fn get_evicted_time(rows: &dyn Kv, plog: PlogId) -> Result<Option<[i64; 2]>, StoreError> {
+    get_numbers(rows, EVICTED_TIME, plog)
+}
+
+/// `None` deletes the row.
+pub(crate) fn set_evicted_time(out: &mut KvBatch, plog: PlogId, bound: Option<[i64; 2]>) {
+    match bound {
+        Some(numbers) => out.put(key(EVICTED_TIME, plog), encode_numbers(numbers)),
+        None => out.delete(key(EVICTED_TIME, plog)),
+    };
 }
 
 /// Removes everything that was derived from a log's batches.

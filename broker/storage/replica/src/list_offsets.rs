@@ -144,6 +144,11 @@ impl Partition {
         let head = self.log().remote_head().filter(|head| !evicted.is_empty() && head.max_timestamp >= min_timestamp);
         let Some(head) = head else { return Ok(local) };
 
+        let log = self.log().clone();
+        if run_blocking(move || Ok(log.max_evicted_timestamp(evicted.end)?)).await? < min_timestamp {
+            return Ok(local);
+        }
+
         let remote = self.remote_log()?.find(head, evicted, query).await.map_err(|error| ReadError::Remote(error.0))?;
         Ok(remote.filter(|remote| remote.timestamp >= min_timestamp).or(local))
     }

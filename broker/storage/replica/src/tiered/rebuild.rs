@@ -91,6 +91,7 @@ impl RebuiltLog<'_> {
         self.replacement.install(&partition.shared().logs, partition.log())?;
         partition.after_replacement(self.observer.clone(), committed)?;
         partition.progress().restore_high_watermark(committed);
+        partition.store_evicted_timestamp(partition.local_start_offset());
         Ok(())
     }
 }

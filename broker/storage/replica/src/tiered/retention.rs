@@ -5,6 +5,7 @@ use std::sync::Arc;
 use millrace_log::{LogDir, PartitionKey};
 use millrace_metadata::Image;
 use millrace_metadata::config::Retention;
+use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION};
 use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::Location;
 use millrace_store::StoreError;
@@ -161,6 +162,7 @@ impl Partition {
         let start = self.local_start_offset();
         let new_start = self.log().retained_from(start..self.evictable_end(), retention, now_ms)?;
         if new_start > start {
+            self.store_evicted_timestamp(new_start);
             self.log().set_log_start(new_start)?;
             self.withdraw_skipped();
         }
@@ -170,11 +172,22 @@ impl Partition {
     /// Evicts the records up to `last_offset` if the bucket has them all, and returns whether it does. Blocks on disk.
     pub(crate) fn evict_damaged(&self, last_offset: i64) -> bool {
         let is_rolled_back = self.shared().image().tiering().claim().is_some_and(|claim| claim.is_rolled_back);
-        if is_rolled_back || !self.shared().pending.uploads.lock().owns_bucket() {
+        if is_rolled_back || last_offset >= self.evictable_end() || !self.shared().pending.uploads.lock().owns_bucket()
+        {
             return false;
         }
 
-        last_offset < self.evictable_end() && self.log().set_log_start(last_offset + 1).is_ok()
+        self.store_evicted_timestamp(last_offset + 1);
+        self.log().set_log_start(last_offset + 1).is_ok()
+    }
+
+    /// A failure must not stop the eviction. Lookups by time then read the bucket.
+    pub(super) fn store_evicted_timestamp(&self, new_start: i64) {
+        if self.shared().image().level(MILLRACE_VERSION) >= LOCAL_STARTS
+            && let Err(error) = self.log().store_evicted_timestamp(new_start)
+        {
+            tracing::debug!(topic = %self.topic(), partition = self.index(), %error, "failed to store the highest evicted timestamp");
+        }
     }
 
     /// The offset up to which a leader uploads the batches that follow `from`. Blocks on disk.
