@@ -1,11 +1,14 @@
 //! A restore has a committed prefix of each partition, and each transaction whole or not at all.
 
 use anyhow::Result;
+use millrace_tests::raw::{ProducePart, sample_batch};
 use rdkafka::producer::Producer;
 use serde_json::json;
 
 use super::load::{self, Counts, TOPICS, check, committed_offset, destroy_under_load};
-use super::{Bucket, EARLIEST, LATEST, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, wait_for_offset};
+use super::{
+    Bucket, EARLIEST, LATEST, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, succeed, wait_for_offset,
+};
 use crate::compaction::read_committed;
 use crate::transactions::producer;
 
@@ -105,5 +108,31 @@ fn a_topic_that_delays_its_uploads_keeps_its_offsets() -> Result<()> {
     assert_eq!(report["incomplete_partitions"], json!(["late-0"]));
     assert_eq!((committed_offset(&mut new, "group", "late")?, append(&mut new, "late")?), (1, 1));
     assert_eq!(read_committed(&new, "late", 0)?.len(), 1);
+    Ok(())
+}
+
+#[test]
+fn a_backlog_without_transactions_delays_no_transaction_in_other_topics() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(1).set("remote.log.manager.copy.max.bytes.per.second", "1000000"))?;
+    load::create_topics(&mut old)?;
+    old.create_topic("backlog", 1, 1, &[])?;
+    append(&mut old, "backlog")?;
+    let part = ProducePart { topic: "backlog", partition: 0, batch: &sample_batch(500_000, 100_000) };
+    let mut conn = old.connect_long_timeout(1)?;
+    for _ in 0..400 {
+        assert_eq!(conn.produce(&part, -1)?.error, 0);
+    }
+
+    succeed(&old, &["topic", "alter", "backlog", "-c", "remote.storage.enable=true"])?;
+    load::commit_last(&old)?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+    destroy(&mut old)?;
+
+    let (mut new, report) = bucket.restore(&bucket.plan(1), &[])?;
+    offset(&mut new, TOPICS[0], LATEST)?;
+    assert_eq!((&report["partial"], &report["incomplete_partitions"]), (&json!(false), &json!(["backlog-0"])));
+    let keys: Vec<_> = read_committed(&new, TOPICS[0], 0)?.into_iter().map(|(key, _)| key).collect();
+    assert_eq!(keys, ["last", "last-latest"]);
     Ok(())
 }

@@ -38,6 +38,9 @@ pub async fn run_snapshot_step(
     wait_for_metadata(broker, metadata_index.cast_unsigned()).await?;
     run_blocking(broker, move |broker| {
         let image = broker.image();
+        if id == TieringCutRequest::TRANSACTION_ENDS {
+            return Ok(broker.replicas.partitions().iter().filter_map(|it| transactions_end(it, &image)).collect());
+        }
         let positions = broker.replicas.partitions().iter().filter_map(|it| position(it, &image)).collect();
 
         // Success confirms that the pause has lasted until now.
@@ -47,6 +50,17 @@ pub async fn run_snapshot_step(
         Ok(positions)
     })
     .await
+}
+
+/// Blocks on disk, to load the state of a log whose upload is behind.
+fn transactions_end(partition: &Partition, image: &Image) -> Option<CutPosition> {
+    let uploaded = image.tiering().head(partition.key()).map_or(0, |head| head.end);
+    if partition.is_leader() && image.is_uploaded(partition.topic()) && uploaded < partition.high_watermark() {
+        partition.log().load().ok()?;
+    }
+
+    let end = partition.log().transactions_end()?;
+    Some(CutPosition { high_watermark: end, ..position(partition, image)? })
 }
 
 fn position(partition: &Partition, image: &Image) -> Option<CutPosition> {

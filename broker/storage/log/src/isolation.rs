@@ -28,6 +28,14 @@ impl PartitionLog {
         self.try_state(|state, _| state.producers.first_open_txn())?
     }
 
+    /// An offset from which the local log has no transactional batch or marker.
+    pub fn transactions_end(&self) -> Option<i64> {
+        self.try_state(|state, end| match state.producers.first_open_txn() {
+            Some(_) => end,
+            None => state.transactions.spans.0.last().map_or(0, |(marker_offset, _)| marker_offset + 1),
+        })
+    }
+
     /// For each open transaction, its first offset and the marker that would abort it. Oldest first.
     pub fn open_txns(&self) -> Option<Vec<(i64, Marker)>> {
         self.try_state(|state, _| {

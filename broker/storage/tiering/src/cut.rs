@@ -92,6 +92,15 @@ impl Cut {
         Some(name(self.image.topic_by_id(topic)?, *index))
     }
 
+    /// Whether giving up on the awaited uploads could tear a transaction. `transaction_ends` were read after the cut.
+    pub fn awaits_transaction(&self, transaction_ends: &Ends) -> bool {
+        let state = self.image.topic_id(TRANSACTION_STATE);
+        self.pending.iter().any(|key| {
+            let uploaded = self.image.tiering().head(*key).map_or(0, |head| head.end);
+            Some(key.0) == state || transaction_ends.get(key).is_none_or(|end| *end > uploaded)
+        })
+    }
+
     /// Notes the heads of a later image that have reached the cut.
     pub fn observe(&mut self, later: &Image) -> Result<(), Spoiled> {
         if owner(later) != owner(&self.image) {
@@ -267,6 +276,18 @@ mod tests {
         assert_eq!(restored(LOCAL), RemoteHead::empty(FIRST_VERSION, 30, 0));
         assert_eq!(restored(STATE), head(0, 5));
         assert!(incomplete.is_empty() && !is_partial);
+    }
+
+    #[test]
+    fn only_a_transaction_beyond_the_restored_head_is_awaited() {
+        let mut cut = cut();
+        cut.observe(&with_head(image(), TIERED, head(0, 15))).unwrap();
+        for (end, is_awaited) in [(None, true), (Some(0), false), (Some(10), false), (Some(11), true)] {
+            assert_eq!(cut.awaits_transaction(&Ends::from_iter(end.map(|end| (TIERED, end)))), is_awaited, "{end:?}");
+        }
+
+        let cut = Cut::new(image().into(), Ends::from([(TIERED, 10), (LOCAL, 30), (STATE, 6)]), |_| false).unwrap();
+        assert!(cut.awaits_transaction(&Ends::from([(STATE, 0)])));
     }
 
     #[test]

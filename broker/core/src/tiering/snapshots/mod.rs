@@ -10,7 +10,7 @@ mod write;
 use std::time::Duration;
 
 use millrace_metadata::Image;
-use millrace_tiering::cut::{self, Cut};
+use millrace_tiering::cut::{self, Cut, Ends};
 use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -155,11 +155,14 @@ impl Task {
     async fn complete(&mut self, mut cut: Cut, time_ms: i64) -> Result<(), TieringError> {
         let cx = self.cx.clone();
         let interval = cx.upload_interval();
-        let deadline = Instant::now() + self.longest_wait(cut.image());
-        let mut partial_due = Instant::now() + interval * 3 / 2;
+        let started = Instant::now();
+        let mut transaction_ends = None;
+        let mut partial_due = started + interval * 3 / 2;
         let mut seen = cut.image().index;
 
-        while let Some(awaited) = cut.awaited().filter(|_| Instant::now() < deadline) {
+        while let Some(awaited) = cut.awaited()
+            && self.keeps_waiting(&cut, started.elapsed(), &mut transaction_ends).await
+        {
             if !cx.maintains_bucket() {
                 return Ok(());
             }
@@ -184,17 +187,24 @@ impl Task {
         Ok(())
     }
 
-    /// Without transactions to tear, a partition whose upload is behind must not hold back the others.
-    fn longest_wait(&self, image: &Image) -> Duration {
+    /// Without a transaction to tear, a partition whose upload is behind must not hold back the others.
+    async fn keeps_waiting(&self, cut: &Cut, waited: Duration, transaction_ends: &mut Option<Ends>) -> bool {
         let interval = self.cx.upload_interval();
-        if has_transactions(image) {
-            let transaction_ms = self.cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
-            Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS
-        } else if self.has_backlog {
-            interval * 3 / 2
-        } else {
-            MIN_WAIT.max(interval * EXTRA_INTERVALS)
+        let upload_wait = if self.has_backlog { interval * 3 / 2 } else { MIN_WAIT.max(interval * EXTRA_INTERVALS) };
+        if waited < upload_wait {
+            return true;
         }
+
+        let transaction_ms = self.cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
+        let transaction_wait = Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS;
+        if !has_transactions(cut.image()) || waited >= transaction_wait {
+            return false;
+        }
+
+        if transaction_ends.is_none() {
+            *transaction_ends = Some(self.coordinator.transaction_ends(cut.image()).await);
+        }
+        transaction_ends.as_ref().is_some_and(|ends| cut.awaits_transaction(ends))
     }
 
     /// `why` there is no whole snapshot.

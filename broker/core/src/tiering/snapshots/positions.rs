@@ -75,6 +75,12 @@ impl Coordinator {
         join_all(live_brokers(&self.broker.image()).iter().map(|node| self.call(*node, &request))).await;
     }
 
+    /// Where the last transaction ends, in the partitions whose leaders in `image` respond.
+    pub async fn transaction_ends(&self, image: &Image) -> Ends {
+        let request = TieringCutRequest { id: TieringCutRequest::TRANSACTION_ENDS, ..TieringCutRequest::default() };
+        self.report(image, &live_brokers(image), request).await.0
+    }
+
     /// Positions at which no marker or committed offset lacks its records.
     pub async fn consistent(&mut self) -> Result<Positions, CutError> {
         let image = self.current_image().await?;

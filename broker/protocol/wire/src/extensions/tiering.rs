@@ -81,6 +81,8 @@ structure! {
 impl TieringCutRequest {
     /// The `id` that asks for a round of uploads instead. Release 0.3.0 only reports its high watermarks.
     pub const UPLOAD_NOW: i64 = -1;
+    /// The `id` that asks where each log's last transaction ends. The high watermarks of release 0.3.0 are upper bounds.
+    pub const TRANSACTION_ENDS: i64 = -2;
 }
 
 structure! {
