@@ -57,7 +57,14 @@ impl BucketOptions {
             guard.confirm(risk)?;
             step = RestoreStep::CommitConfirmed;
         }
-        Ok(RestoreReport { missing_records: plan.missing_records, ..self.call(url, dir, step)? })
+
+        // Only the plan lists the bucket.
+        let mut report = RestoreReport { missing_records: plan.missing_records, ..self.call(url, dir, step)? };
+        let offline = &mut report.snapshot.unreadable_partitions;
+        offline.extend(plan.snapshot.unreadable_partitions);
+        offline.sort();
+        offline.dedup();
+        Ok(report)
     }
 
     fn call(&self, url: &str, dir: &Path, step: RestoreStep) -> Result<RestoreReport, Error> {
@@ -108,7 +115,7 @@ pub fn describe(restore: &RestoreReport, page: &mut Page) {
     }
     for partition in &report.unreadable_partitions {
         page.line(format_args!(
-            "offline: {partition}, whose index is missing or damaged; put the object back, or choose another --snapshot"
+            "offline: {partition}, whose leader needs a missing or damaged object; put the object back, or choose another --snapshot"
         ));
     }
     for credential in &report.lost_credentials {

@@ -5,10 +5,12 @@ use std::fs;
 use anyhow::Result;
 use millrace_tests::cluster::Cluster;
 use millrace_tests::harness::{free_port, metrics};
-use serde_json::Value;
+use millrace_tests::raw::{ProducePart, sample_batch};
+use serde_json::{Value, json};
 
 use super::{Bucket, EVICTED, TIERED, TIMEOUT, append, destroy, run, succeed, wait_for_log};
 use crate::compaction::read_committed;
+use crate::tiering::fixture::{files_with, label, write};
 
 fn describe(cluster: &Cluster, topic: &str) -> Result<Value> {
     let (_, out, _) = run(&["-b", &cluster.bootstrap(), "topic", "describe", topic, "-o", "json"])?;
@@ -84,5 +86,27 @@ fn a_partition_with_lost_objects_has_no_restorable_end() -> Result<()> {
     fs::rename(bucket.path().join("data"), bucket.path().join("lost"))?;
     wait_for_log(&mut cluster, "the damage begins at offset 0")?;
     assert_eq!(describe(&cluster, "orders")?["partitions"][0].get("restorable_end"), None);
+    Ok(())
+}
+
+#[test]
+fn a_restore_lists_a_missing_chunk_and_a_partition_that_cannot_start_without_it() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(1))?;
+    old.create_topic("orders", 1, 1, &[])?;
+    // The last batch fills the first round, so all records are in one chunk.
+    write(&old, "orders", 0..3_500)?;
+    let part = ProducePart { topic: "orders", partition: 0, batch: &sample_batch(900_000, 100_000) };
+    assert_eq!(old.connect_long_timeout(1)?.produce(&part, -1)?.error, 0);
+    succeed(&old, &["topic", "alter", "orders", "-c", "remote.storage.enable=true"])?;
+    old.wait_uploaded("orders", 0, TIMEOUT)?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+    destroy(&mut old)?;
+
+    files_with(&bucket.path(), &label(0)).iter().try_for_each(fs::remove_file)?;
+    let (_, out, _) = bucket.try_restore(bucket.scratch("new"), &["--yes", "-o", "json"])?;
+    let report = serde_json::from_str::<Value>(&out)?["bucket"].take();
+    assert!(report["missing_records"].to_string().contains("orders-0 between offsets 0 and 35"), "{report}");
+    assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
     Ok(())
 }

@@ -4,11 +4,14 @@ use std::cmp::Reverse;
 
 use futures::{StreamExt, stream};
 use millrace_metadata::Image;
+use millrace_metadata::names::is_service_state;
 
 use crate::bucket::Bucket;
 use crate::claim::{self, StoredClaim};
+use crate::damage::Losses;
 use crate::error::{Cause, TieringError};
 use crate::objects::Objects;
+use crate::producers::load_state;
 use crate::snapshots::{self, SnapshotId};
 
 const CONCURRENT_ROOTS: usize = 64;
@@ -67,15 +70,15 @@ impl Inventory {
     }
 }
 
-/// The partitions of `image`, as `topic-index`, that no leader can serve because a root is missing or damaged.
+/// The partitions of `image`, as `topic-index`, that no leader can serve because a root or a producer state is lost.
 pub async fn unreadable_partitions(objects: &Objects, image: &Image) -> Result<Vec<String>, TieringError> {
     let roots = image.tiering().heads().flat_map(|(key, head)| head.roots().map(|root| (*key, root)));
-    let reads = stream::iter(roots).map(async |(key, root)| (key, objects.page(root).await));
+    let reads = stream::iter(roots).map(async |(key, root)| (key, load_state(objects, Some(root)).await));
     let mut reads = reads.buffered(CONCURRENT_ROOTS);
     let mut unreadable = Vec::new();
 
-    while let Some(((topic, index), page)) = reads.next().await {
-        match page {
+    while let Some(((topic, index), state)) = reads.next().await {
+        match state {
             Ok(_) => {}
             Err(error) if error.cause() == Some(Cause::Damage) => {
                 unreadable.extend(image.topic_by_id(&topic).map(|topic| format!("{}-{index}", topic.name)));
@@ -86,6 +89,22 @@ pub async fn unreadable_partitions(objects: &Objects, image: &Image) -> Result<V
 
     unreadable.dedup();
     Ok(unreadable)
+}
+
+/// The partitions, as `topic-index`, whose first leader must download records that are among the `losses`.
+pub fn blocked_partitions(image: &Image, losses: &Losses) -> Vec<String> {
+    let mut names = Vec::new();
+    for (key, damage) in losses {
+        let Some((topic, head)) = image.topic_by_id(&key.0).zip(image.tiering().head(*key)) else { continue };
+        // Without a cut or a link, the last block tells which transactions are open.
+        let has_cut = head.restore.is_some_and(|restore| restore.root.is_some());
+        let first_needed = if has_cut || topic.is_read_only() { head.end } else { head.end - 1 };
+
+        if is_service_state(&topic.name) || damage.end > first_needed {
+            names.push(format!("{}-{}", topic.name, key.1));
+        }
+    }
+    names
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ use millrace_security::encryption::MasterKeys;
 use millrace_state::place_restored_replicas;
 use millrace_tiering::bucket;
 use millrace_tiering::claim::{self, StoredClaim};
-use millrace_tiering::restore::{Inventory, unreadable_partitions};
+use millrace_tiering::restore::{Inventory, blocked_partitions, unreadable_partitions};
 use millrace_tiering::snapshots::SnapshotId;
 use millrace_tiering::takeover::SILENT_INTERVALS;
 use millrace_tiering::{Objects, PageCache, damage};
@@ -155,16 +155,19 @@ async fn plan(objects: &Objects, request: &BucketRestore, access: Access, keys: 
     let restored = place_restored_replicas(&source.image, &claim.brokers, own);
     let metadata = export_records(restored.records.into_iter()).map_err(|error| error.message)?;
 
+    let mut offline = BTreeSet::from_iter(unreadable_partitions(objects, &source.image).await?);
     let mut missing_records = Vec::new();
     if request.step == RestoreStep::Plan {
-        missing_records = damage::describe(&source.image, &damage::audit(objects, &source.image).await?);
+        let losses = damage::audit(objects, &source.image).await?;
+        missing_records = damage::describe(&source.image, &losses);
+        offline.extend(blocked_partitions(&source.image, &losses));
     }
 
     let needs_claim = earlier.is_none() && !read_only;
     let snapshot = BucketReport {
         brokers: claim.brokers.clone(),
         changes: restored.changes,
-        unreadable_partitions: unreadable_partitions(objects, &source.image).await?,
+        unreadable_partitions: Vec::from_iter(offline),
         confirmation: if needs_claim { risk(&inventory, &source) } else { None },
         ..describe(&inventory, source)
     };
