@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const BUFFER_BYTES: usize = 256 << 10;
+const DENIED: &[u8] = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
 const UNAVAILABLE: &[u8] = b"HTTP/1.1 503 Slow Down\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
 #[derive(Debug, Clone)]
@@ -23,6 +24,8 @@ pub enum HttpFault {
     Delay(Duration),
     /// Responds with 503. The server gets nothing.
     Unavailable,
+    /// Responds with 403. The server gets nothing.
+    Denied,
     /// The server gets the request, and the client no response.
     DropResponse,
     /// Flips a bit in the last byte of the response.
@@ -112,6 +115,7 @@ impl Shared {
         let fault = self.admit(request);
         match fault {
             HttpFault::Unavailable => return client.write_all(UNAVAILABLE),
+            HttpFault::Denied => return client.write_all(DENIED),
             HttpFault::Delay(delay) => thread::sleep(delay),
             _ => {}
         }

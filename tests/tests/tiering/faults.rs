@@ -1,6 +1,7 @@
 //! A bucket that is slow, absent or damaged.
 
 use std::fs;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,11 +11,15 @@ use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::{BUCKET, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, S3Bucket};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Dir, HttpFault, HttpProxy, HttpRequest, Peer, conda_package, require};
+use millrace_tests::raw::{ProducePart, sample_batch};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, delete_records, fast, files_with, label, single_node, start, write,
+    EVICTED, TIMEOUT, TOPIC, check, client, delete_records, fast, files, files_with, label, set_on, single_node, start,
+    start_with, wait_logged, write,
 };
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -148,6 +153,66 @@ fn s3_with_outages_corrupt_responses_and_crashes_during_uploads_and_sweeps() -> 
     interrupted_sweep(&mut cluster, &bucket)?;
     assert!(!cluster.logged_errors().iter().any(|line| line.contains("panicked")));
     Ok(())
+}
+
+#[test]
+fn nothing_is_evicted_while_s3_denies_reads() -> Result<()> {
+    let (bucket, mut cluster) = start_with_s3(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    write(&cluster, TOPIC, 0..10)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    // Without refreshes, uploads need no read.
+    set_on(&mut cluster, 1, DEADLINE, "86400000")?;
+    cluster.stop(1)?;
+    bucket.proxy.set_rule(|request| if is_download(request) { HttpFault::Denied } else { HttpFault::None });
+    cluster.start_node(1)?;
+    cluster.create_topic("later", 1, 1, &EVICTED)?;
+    wait_logged(&mut cluster, "403 Forbidden")?;
+    for number in 0..2 {
+        write(&cluster, "later", number..number + 1)?;
+        cluster.wait_uploaded("later", 0, TIMEOUT)?;
+    }
+    assert_eq!(cluster.query_offset("later", 0, EARLIEST_LOCAL)?.offset, 0);
+
+    bucket.proxy.heal();
+    cluster.wait_evicted("later", 0, TIMEOUT)?;
+    check(&cluster, "later", 0..2)
+}
+
+/// Opening a FIFO blocks like a file on a hard NFS mount.
+#[test]
+fn a_directory_that_hangs_affects_no_other_topic() -> Result<()> {
+    const PARTITIONS: i32 = 100;
+    let (bucket, mut cluster) = start_with(single_node(), &[(DEADLINE, "86400000")])?;
+    cluster.create_topic(TOPIC, PARTITIONS, 1, &EVICTED)?;
+    let mut conn = cluster.connect_long_timeout(1)?;
+    let mut assignment = TopicPartitionList::new();
+    for partition in 0..PARTITIONS {
+        assert_eq!(
+            conn.produce(&ProducePart { topic: TOPIC, partition, batch: &sample_batch(100, 100) }, -1)?.error,
+            0
+        );
+        assignment.add_partition_offset(TOPIC, partition, Offset::Offset(0))?;
+    }
+    cluster.wait("the eviction", TIMEOUT, |_| Ok((conn.log_bytes(TOPIC)? == 0).then_some(())))?;
+
+    for path in files(&bucket.path().join("data")) {
+        let fifo = bucket.path().join("fifo");
+        assert!(Command::new("mkfifo").arg(&fifo).status()?.success());
+        fs::rename(fifo, path)?;
+    }
+    let consumer: BaseConsumer = client(&cluster).set("group.id", "unused").create()?;
+    consumer.assign(&assignment)?;
+    cluster.wait("more failed reads than blocking threads", TIMEOUT, |cluster| {
+        Ok((cluster.log_texts().matches("did not respond").count() > 64).then_some(()))
+    })?;
+
+    cluster.create_topic("local", 1, 1, &[])?;
+    write(&cluster, "local", 0..10)?;
+    assert_eq!(cluster.query_offset("local", 0, 0)?.offset, 0);
+    check(&cluster, "local", 0..10)?;
+    cluster.kill9(1)
 }
 
 #[test]
