@@ -13,8 +13,8 @@ use crate::timestamp::second;
 /// Make this cluster the owner of its bucket of tiered storage.
 ///
 /// A cluster from a backup, from copied directories or from a recovered quorum only reads its bucket. Run this once it
-/// replaces the original, and never on a clone. It also gets the bucket back from a restored cluster, and replaces a lost
-/// claim. It lists all objects, so a large bucket needs a longer --timeout.
+/// replaces the original, and never on a clone. It also gets the bucket back from a restored cluster, decides between two
+/// volume snapshots, and replaces a lost claim. It lists all objects, so a large bucket needs a longer --timeout.
 #[derive(Debug, Args)]
 pub struct TakeOver {
     /// Continue although the bucket lacks records of this cluster

@@ -104,6 +104,11 @@ fn a_clone_that_ignores_the_lease_is_detected() {
     assert_rule_breaks(TIERED_SEEDS, Mutation::CloneIgnoresLease, manifest::READABLE, &[clone]);
 }
 
+#[test]
+fn a_dispute_without_a_clone_is_detected() {
+    assert_rule_breaks(TIERED_SEEDS, Mutation::DisputesItself, uploads::OWNED, &[]);
+}
+
 /// The checker excuses only the tombstones after the uploaded records.
 #[test]
 fn a_tombstone_that_stays_while_uploads_are_off_is_detected() {

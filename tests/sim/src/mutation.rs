@@ -70,6 +70,8 @@ pub enum Mutation {
     EvictsBeforeUpload,
     /// A clone writes snapshots without the lease, like release 0.3.0.
     CloneIgnoresLease,
+    /// A cluster without a copy stores a dispute.
+    DisputesItself,
     /// A leader commits a head although a PUT has failed.
     IgnoresFailedPut,
     /// A sweep keeps only what the newest snapshot reaches.

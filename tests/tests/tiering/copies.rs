@@ -11,8 +11,8 @@ use millrace_tests::damage::replace_dir;
 use millrace_tests::harness::Dir;
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, confirm, delete_records, files, set_on, single_node, start, start_with, url,
-    wait_logged, wait_swept, with_bucket, write,
+    EVICTED, TIMEOUT, TOPIC, check, confirm, delete_records, files, files_with, label, set_on, single_node, start,
+    start_with, url, wait_logged, wait_swept, with_bucket, write,
 };
 
 const READ_ONLY: &str = "only reads the bucket until you run `millrace backup take-over`";
@@ -68,7 +68,9 @@ fn an_old_volume_snapshot_keeps_its_new_records_until_a_takeover() -> Result<()>
     wait_logged(&mut cluster, READ_ONLY)?;
     let refusal = confirm(&cluster, &["backup", "take-over"]).unwrap_err().to_string();
     assert!(refusal.contains("--accept-loss"), "{refusal}");
-    assert_eq!(BTreeSet::from_iter(files(bucket.path())), objects);
+    // Several tasks may try to store the dispute, each through a temporary file.
+    let stored = files(bucket.path()).into_iter().filter(|path| !path.to_string_lossy().contains("disputed#"));
+    assert_eq!(BTreeSet::from_iter(stored), objects);
 
     let report = confirm(&cluster, &["backup", "take-over", "--accept-loss"])?;
     assert!(report.contains("tiered-0 between offsets 0 and 99"), "{report}");
@@ -126,13 +128,13 @@ fn a_volume_snapshot_that_renews_first_deletes_nothing_of_the_original() -> Resu
     start_again(&mut original)?;
     wait_logged(&mut original, READ_ONLY)?;
 
-    // Without a dispute, the clone would erase the records well within 80 renewals.
     set_on(&mut clone, 1, deadline, "6400")?;
     clone.restart(1)?;
-    let mut leases = BTreeSet::new();
-    clone.wait("the erasure deadline", TIMEOUT, |_| {
-        leases.extend(files(&bucket.path().join("leases")));
-        Ok((leases.len() > 80).then_some(()))
+    // Each refresh leaves another copy of this record, four times per deadline.
+    write(&clone, TOPIC, 200..201)?;
+    clone.wait("twice the erasure deadline", TIMEOUT, |_| {
+        let is_erased = files_with(bucket.path(), &label(0)).is_empty();
+        Ok((is_erased || files_with(bucket.path(), &label(200)).len() > 8).then_some(()))
     })?;
 
     confirm(&original, &["backup", "take-over"])?;

@@ -116,7 +116,8 @@ async fn release(host: &impl Host, claim: BucketClaim, token: u64) -> Result<(),
     match host.objects().bucket.create_object(&name, encode(token).into()).await {
         // A copy that may not write is not meant to own the bucket.
         Ok(_) | Err(RequestError::Denied(_)) => host.submit(TieringCommand::Release { token }).await,
-        Err(error) => Err(error.into()),
+        // Unlike an outage, this stops all eviction. The next check tries again.
+        Err(RequestError::Unavailable(_)) => Err(TieringError::AwaitsTakeover),
     }
 }
 

@@ -146,13 +146,14 @@ impl Status {
         failures.get(&activity).filter(|failure| failure.cause == Some(Cause::Damage)).map(|failure| failure.last_ms)
     }
 
-    /// Logs only the first failure in a row.
+    /// Logs only the first failure in a row, and one with a new cause.
     fn insert(&self, activity: Activity, cause: Option<Cause>, error: &dyn std::fmt::Display, now_ms: i64) {
         let message = format!("failed to {}: {error}", activity.verb());
         let mut failures = self.failures.lock();
         let since_ms = failures.get(&activity).map(|failure| failure.since_ms);
+        let is_new = failures.get(&activity).is_none_or(|last| cause.is_some() && cause != last.cause);
 
-        if since_ms.is_none() {
+        if is_new {
             let partition = activity.partition().map(|(topic, index)| format!("{topic}-{index}"));
             tracing::warn!(partition, "{message}");
         }

@@ -18,6 +18,7 @@ use millrace_replica::{
     Eviction, Rebuild, RemoteBatches, RemoteError, RemoteLog, RemoteRead, ReplicaManager, TimeQuery,
 };
 use millrace_tiering::damage::{self, Verifier};
+use millrace_tiering::format::lease::dispute_name;
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::snapshots::{self, Snapshot};
 use millrace_tiering::upload::Uploader;
@@ -366,6 +367,9 @@ impl Context {
 
     async fn sweep(&self) -> Result<(), TieringError> {
         if let Some(claim) = self.open_claim().filter(|_| self.maintains_bucket()) {
+            if self.bucket.mutation == Some(Mutation::DisputesItself) {
+                self.objects.bucket.create_object(&dispute_name(claim.generation.incarnation), Bytes::new()).await?;
+            }
             let swept = sweep::audit_and_run(self, claim).await?;
             self.bucket.count(Count::SweptObjects, swept.deleted_objects);
             swept.damage.map_or(Ok(()), Err)?;

@@ -23,7 +23,7 @@ use crate::rpc::Tp;
 pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
 pub const KEEPS_LOCAL: &str = "turning tiering off keeps what a replica retains locally";
 pub const SNAPSHOTS: &str = "every retained snapshot is readable";
-const OWNED: &str = "only a copy of the cluster releases the bucket";
+pub const OWNED: &str = "only a copy of the cluster, or its original, releases the bucket";
 const ONE_OWNER: &str = "a second cluster neither uploads nor evicts";
 
 type Checked = Result<(), Violation>;
@@ -43,6 +43,8 @@ pub struct Uploads {
     pub was_switched: bool,
     /// The cluster was restored, and its metadata does not show that.
     pub is_silent_copy: bool,
+    /// The tokens of the claims that a clone has had.
+    pub cloned_claims: BTreeSet<u64>,
     /// The sequence number of the lease when it was set up, and its work.
     pub second_cluster: Option<(u64, LocalBoxFuture<'static, ()>)>,
     /// The highest snapshot that has been the oldest. A sweep may have started from it.
@@ -61,6 +63,7 @@ impl Uploads {
             deletable: BTreeMap::new(),
             was_switched: false,
             is_silent_copy: false,
+            cloned_claims: BTreeSet::new(),
             second_cluster: None,
             swept_from: None,
         }
@@ -88,7 +91,9 @@ impl Uploads {
         let is_released = |image: &Image| image.tiering().claim().is_some_and(|claim| claim.is_rolled_back);
         if is_released(is) && !is_released(was) {
             self.bucket.count(Count::Releases, true);
-            if !std::mem::take(&mut self.is_silent_copy) {
+            let cloned = is.tiering().claim().filter(|claim| self.cloned_claims.contains(&claim.token));
+            let ends_dispute = cloned.is_some_and(|claim| self.bucket.is_disputed(claim));
+            if !std::mem::take(&mut self.is_silent_copy) && !ends_dispute {
                 return Err(Violation::new(OWNED, format!("its lease is {:?}", is.tiering().lease())));
             }
         }

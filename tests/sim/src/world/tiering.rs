@@ -97,6 +97,9 @@ impl World {
         let image = self.controller.image();
         if let Some(cluster) = SecondCluster::new(&uploads.bucket, image, relation, plan.settings) {
             uploads.second_cluster = Some((lease_sequence(image), Box::pin(cluster.run())));
+            if relation == Relation::Clone {
+                uploads.cloned_claims.extend(image.tiering().claim().map(|claim| claim.token));
+            }
         }
     }
 
