@@ -49,8 +49,11 @@ impl Bucket {
     }
 
     fn plan(&self, nodes: i32) -> Plan {
-        Plan::combined(Peer::Millrace, nodes)
-            .set("remote.log.storage.system.enable", "true")
+        self.configure(Plan::combined(Peer::Millrace, nodes))
+    }
+
+    fn configure(&self, plan: Plan) -> Plan {
+        plan.set("remote.log.storage.system.enable", "true")
             .set("rsm.config.url", &self.url())
             .set("remote.log.manager.task.interval.ms", "200")
             .set("log.initial.task.delay.ms", "0")

@@ -3,7 +3,8 @@
 use std::fs;
 
 use anyhow::Result;
-use millrace_tests::cluster::Cluster;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use serde_json::json;
@@ -281,4 +282,19 @@ fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_new_replica() -> R
     old.wait("the reassignment", TIMEOUT, |old| Ok((old.leaders(TOPIC)?[0].replicas == [other]).then_some(())))?;
     assert_eq!(offset(&mut old, TOPIC, EARLIEST_LOCAL)?, 0);
     Ok(())
+}
+
+#[test]
+fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_replaced_broker() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.configure(Plan::split(Peer::Millrace, 2, 1)))?;
+    old.create_topic(TOPIC, 1, 2, &[TIERED])?;
+    append(&mut old, TOPIC)?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+    assert_eq!(bucket.try_restore(bucket.scratch("new"), &["--yes"])?.0, 0);
+
+    old.stop(2)?;
+    fs::remove_dir_all(old.spec(2).data_dir())?;
+    old.start_node(2)?;
+    old.wait("the record on the new disk", TIMEOUT, |old| Ok((old.connect(2)?.log_bytes(TOPIC)? > 0).then_some(())))
 }

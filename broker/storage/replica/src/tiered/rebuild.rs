@@ -44,7 +44,7 @@ impl Rebuild {
         let damage = partition.shared().image().tiering().damage(partition.key())?;
         let start = damage.start.max(self.head.start).max(partition.local_start_offset());
         let end = damage.end.min(partition.log_end_offset());
-        (start < end && partition.log_end_offset() < self.head.end).then_some(Damage { start, end })
+        (start < end).then_some(Damage { start, end })
     }
 
     /// Creates an empty log for about `bytes` of batches.
