@@ -204,7 +204,7 @@ pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> 
     maintenance::release_broker(draft, id);
     draft.push(Record::UnregisterBroker { id, epoch: broker.epoch });
     disable_tiering::release_broker(draft, defaults);
-    tiering::release_broker(draft, defaults);
+    tiering::resume_reassignments(draft, defaults);
     Ok(())
 }
 

@@ -229,7 +229,9 @@ impl<'a> ChangeBuilder<'a> {
             return !staying.iter().any(|node| self.has_reported_start(*node) && self.missing_history(*node) == 0);
         }
 
-        tiering.damage(key).is_some_and(|damage| damage.end > head.start)
+        let is_damaged = tiering.damage(key).is_some_and(|damage| damage.end > head.start);
+        let may_be_swept = head.root.is_some() && tiering.claim().is_some_and(|claim| !claim.is_open(claim.generation));
+        (is_damaged || may_be_swept)
             && self.image.level(MILLRACE_VERSION) >= LOCAL_STARTS
             && !is_service_state(&self.topic.name)
             && self.removing.iter().any(|node| self.image.broker(*node).is_some())

@@ -47,6 +47,7 @@ pub(crate) fn decide(
                     opened_ms: cx.wall_ms,
                     ..claim
                 })));
+                resume_reassignments(draft, cx.defaults);
             }
         }
         (TieringCommand::Commit { updates }, Some(claim)) => {
@@ -102,11 +103,13 @@ fn set_damage(draft: &mut Draft, update: &DamageUpdate, defaults: &Defaults) {
     }
 }
 
-/// Ends the reassignments that have kept a broker, which is now unregistered, because of damage.
-pub(crate) fn release_broker(draft: &mut Draft, defaults: &Defaults) {
+/// Ends the reassignments that no longer need their old replicas, after a takeover or the removal of a broker.
+pub(crate) fn resume_reassignments(draft: &mut Draft, defaults: &Defaults) {
     let image = draft.image().clone();
-    for (key, _) in image.tiering().damaged() {
-        update_partition(draft, *key, defaults);
+    for (key, _) in image.tiering().heads() {
+        if image.partition_by_id(*key).is_some_and(|partition| !partition.removing.is_empty()) {
+            update_partition(draft, *key, defaults);
+        }
     }
 }
 

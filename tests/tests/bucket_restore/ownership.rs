@@ -266,7 +266,7 @@ fn a_clean_stop_of_one_broker_makes_all_acknowledged_records_restorable() -> Res
 }
 
 #[test]
-fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_new_replica() -> Result<()> {
+fn a_cluster_that_has_lost_the_bucket_keeps_its_old_replicas_until_a_takeover() -> Result<()> {
     let bucket = Bucket::new()?;
     let mut old = bucket.start(&bucket.plan(2))?;
     old.create_topic(TOPIC, 1, 1, &[TIERED])?;
@@ -279,6 +279,8 @@ fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_new_replica() -> R
     old.wait(loss, TIMEOUT, |old| Ok(old.log_text(other).contains(loss).then_some(())))?;
 
     assert_eq!(old.connect(other)?.reassign(TOPIC, 0, Some(&[other]))?, 0);
+    old.wait("both replicas in sync", TIMEOUT, |old| Ok((old.leaders(TOPIC)?[0].isr.len() == 2).then_some(())))?;
+    succeed(&old, &["backup", "take-over", "--yes"])?;
     old.wait("the reassignment", TIMEOUT, |old| Ok((old.leaders(TOPIC)?[0].replicas == [other]).then_some(())))?;
     assert_eq!(offset(&mut old, TOPIC, EARLIEST_LOCAL)?, 0);
     Ok(())
@@ -292,6 +294,7 @@ fn a_cluster_that_has_lost_the_bucket_copies_all_records_to_a_replaced_broker() 
     append(&mut old, TOPIC)?;
     bucket.wait_for_whole_snapshot(&mut old)?;
     assert_eq!(bucket.try_restore(bucket.scratch("new"), &["--yes"])?.0, 0);
+    wait_for_log(&mut old, "failed to upload to the bucket: another cluster was restored")?;
 
     old.stop(2)?;
     fs::remove_dir_all(old.spec(2).data_dir())?;

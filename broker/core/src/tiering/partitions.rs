@@ -8,7 +8,7 @@ use millrace_metadata::tiering::Generation;
 use millrace_replica::{Partition, Rebuild};
 use millrace_tasks::{Backoff, blocking};
 use millrace_tiering::damage::Verifier;
-use millrace_tiering::{Activity, Host, TieringError, claim, rebuild, retention};
+use millrace_tiering::{Activity, Host, TieringError, rebuild, retention};
 use tokio::time::sleep;
 
 use super::context::Context;
@@ -23,7 +23,6 @@ const CONCURRENT_RETENTION_CHECKS: usize = 8;
 
 pub async fn rebuild(cx: Context) {
     let mut backoff = Backoff::new(MIN_REBUILD_DELAY, MAX_REBUILD_DELAY);
-    let mut is_first = true;
 
     loop {
         let replicas = cx.broker.replicas.clone();
@@ -33,30 +32,11 @@ pub async fn rebuild(cx: Context) {
             continue;
         }
 
-        if std::mem::take(&mut is_first) && cx.run(cancel_skips_if_superseded).await {
-            continue;
-        }
         if rebuild_all(&cx, waiting).await {
             backoff.reset();
         }
         sleep(backoff.next_delay()).await;
     }
-}
-
-/// Empty followers ask to skip the uploaded records before the first round has checked the claim. Returns whether they
-/// fetch from their leaders instead. Blocks on disk.
-async fn cancel_skips_if_superseded(cx: &Context) -> bool {
-    let Some(claim) = cx.claim() else { return false };
-    if !matches!(claim::verify(&*cx.objects().bucket, claim).await, Err(TieringError::Superseded)) {
-        return false;
-    }
-
-    let replicas = &cx.broker.replicas;
-    replicas.end_uploads();
-    for follower in replicas.rebuilds().iter().filter(|rebuild| !rebuild.is_leader) {
-        replicas.follow_without_bucket(follower);
-    }
-    true
 }
 
 /// Returns whether all succeeded.

@@ -76,7 +76,7 @@ impl FetcherManager {
         let end = partition.log_end_offset();
         let image = self.shared.image();
         // The owner's sweeps would delete the skipped records.
-        let is_read_only = image.tiering().claim().is_some_and(|claim| claim.is_rolled_back)
+        let is_read_only = image.tiering().claim().is_some_and(|claim| !claim.is_open(claim.generation))
             || self.shared.pending.uploads.lock().has_ended;
 
         self.shared.remote.get().is_some()

@@ -103,10 +103,11 @@ pub async fn verify(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), Tieri
     }
 
     check_token(bucket, claim).await?;
-    match read(bucket, claim.generation.incarnation + 1).await? {
-        Some(_) => Err(TieringError::Superseded),
-        None => Ok(()),
-    }
+    if is_superseded(bucket, claim).await? { Err(TieringError::Superseded) } else { Ok(()) }
+}
+
+pub(crate) async fn is_superseded(bucket: &dyn Bucket, claim: BucketClaim) -> Result<bool, TieringError> {
+    Ok(read(bucket, claim.generation.incarnation + 1).await?.is_some())
 }
 
 /// The command that opens the next generation, if that is due. `now_ms` is wall-clock time.

@@ -62,7 +62,8 @@ const REMEDIES: [(&str, Severity, &str); 14] = [
         "damage",
         Severity::Problem,
         "Its records cannot be read, and uploads may have stopped; `millrace topic describe TOPIC -o wide` shows each \
-         partition's error. Restore the object, or give up records with `millrace topic trim --before` the end of the \
+         partition's error. Restore the object, or let each in-sync replica lead, because a leader uploads the records \
+         that it has. Otherwise give up records with `millrace topic trim --before` the end of the \
          damage or the LOCAL BEGIN shown there, whichever is lower. A compacted topic needs \
          cleanup.policy=compact,delete for that. Check that no lifecycle rule deletes objects.",
     ),
