@@ -98,6 +98,12 @@ impl Restore<'_> {
 
     /// The first replica is elected as soon as its broker has registered, and the others copy the log that it builds.
     fn partition(&mut self, topic: &str, old: &PartitionImage) -> PartitionImage {
+        if !old.has_leader() {
+            self.changes.insert(format!(
+                "topic {topic}: a partition had no leader, so its last offsets may be assigned again and its transactions may be torn; reset the groups that are beyond its end"
+            ));
+        }
+
         let replicas = self.place(topic, old);
         let first: Nodes = replicas.iter().copied().take(1).collect();
         PartitionImage {

@@ -9,6 +9,7 @@ mod restorable;
 mod s3;
 mod schemas;
 mod share_groups;
+mod stops;
 mod transactions;
 
 use std::fs;

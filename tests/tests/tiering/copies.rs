@@ -128,6 +128,10 @@ fn a_volume_snapshot_that_renews_first_deletes_nothing_of_the_original() -> Resu
     start_again(&mut original)?;
     wait_logged(&mut original, READ_ONLY)?;
 
+    let unused = Dir::temp()?;
+    let plan = confirm(&original, &["backup", "restore", &url(&bucket), unused.path().to_str().unwrap(), "--dry-run"])?;
+    assert!(plan.contains("which may be a clone"), "{plan}");
+
     set_on(&mut clone, 1, deadline, "6400")?;
     clone.restart(1)?;
     // Each refresh leaves another copy of this record, four times per deadline.

@@ -1,6 +1,8 @@
 //! What a restore reads from a snapshot in the bucket. This is a stored format.
 
 use bytes::Bytes;
+use millrace_controller::import_metadata;
+use millrace_metadata::Image;
 use millrace_security::encryption::{DecryptError, Encrypted, MasterKeys};
 use prost::Message;
 
@@ -37,6 +39,15 @@ pub enum BodyError {
 }
 
 impl SnapshotBody {
+    /// `None` if the metadata is damaged.
+    pub fn image(&self) -> Option<Image> {
+        let mut image = Image::default();
+        for record in &import_metadata(&self.metadata).ok()? {
+            image.apply(record);
+        }
+        Some(image)
+    }
+
     pub fn to_plain(&self) -> Bytes {
         Envelope { master_key_id: None, content: self.encode_to_vec() }.encode_to_vec().into()
     }

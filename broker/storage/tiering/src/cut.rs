@@ -18,6 +18,8 @@ use millrace_metadata::{Image, Record, TopicImage};
 
 /// The version of a head that only the restore creates.
 const FIRST_VERSION: u64 = 1;
+/// For this long, a restored cluster writes no whole snapshot that lacks records of its origin.
+const RESTORE_MS: i64 = 300_000;
 
 /// High watermarks that were read after an image. A partition whose leader did not report has none.
 pub type Ends = BTreeMap<PartitionKey, i64>;
@@ -86,6 +88,10 @@ impl Cut {
         &self.image
     }
 
+    pub fn ends(&self) -> &Ends {
+        &self.ends
+    }
+
     /// A partition, as `topic-index`, whose upload the cut still waits for.
     pub fn awaited(&self) -> Option<String> {
         let (topic, index) = self.pending.first()?;
@@ -135,11 +141,25 @@ impl Cut {
         // A coordinator that lacks a transaction would leave it open in the partitions for ever.
         let state = self.image.topic(TRANSACTION_STATE).filter(|topic| self.image.is_uploaded(&topic.name));
         let mut keys = state.iter().flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)));
-        if keys.all(|key| self.is_complete(key)) {
+        if keys.all(|key| self.is_complete(key)) && !self.drops_restored_records(now_ms) {
             restorable(&self.image, &self.ends, Some(&self.covered), now_ms)
         } else {
             partial(&self.image, &self.ends, now_ms)
         }
+    }
+
+    /// A repeated restore then prefers the origin. Later, the new records of the other partitions count for more.
+    fn drops_restored_records(&self, now_ms: i64) -> bool {
+        let claim = self.image.tiering().claim();
+        if claim.is_none_or(|claim| claim.generation.number > 1 || now_ms - claim.opened_ms >= RESTORE_MS) {
+            return false;
+        }
+
+        self.image.tiering().heads().any(|(key, head)| {
+            head.restore.is_some_and(|restore| restore.root.is_some())
+                && !self.covered.contains_key(key)
+                && !keeps_restore_point(&self.image, *key, self.ends.get(key).copied(), false)
+        })
     }
 
     fn is_complete(&self, key: PartitionKey) -> bool {
@@ -178,7 +198,9 @@ fn restorable(image: &Image, ends: &Ends, cut: Option<&BTreeMap<PartitionKey, Co
                     Some(head) => (**head).clone(),
                     None => RemoteHead::empty(FIRST_VERSION, 0, now_ms),
                 };
-                let head = continue_at(head, end, cut.and_then(|covered| covered.get(&key).copied()));
+                let covering = cut.and_then(|covered| covered.get(&key).copied());
+                let is_kept = covering.is_none() && keeps_restore_point(image, key, end, result.is_partial);
+                let head = if is_kept { head } else { continue_at(head, end, covering) };
                 if end.is_none() || head.restore.is_some_and(|restore| restore.root.is_none()) {
                     result.incomplete.push(name(topic, index));
                 }
@@ -194,6 +216,17 @@ fn restorable(image: &Image, ends: &Ends, cut: Option<&BTreeMap<PartitionKey, Co
     result
 }
 
+/// Whether the restore point of an earlier cut also serves a partition that ends at `end`.
+fn keeps_restore_point(image: &Image, key: PartitionKey, end: Option<i64>, is_partial: bool) -> bool {
+    let Some(restore) = image.tiering().head(key).and_then(|head| head.restore) else { return false };
+    let Some(partition) = image.partition_by_id(key) else { return false };
+
+    // The coordinators must still know the transactions that are open in it. They do until a replica takes the markers.
+    let has_started = end.is_some() || partition.replicas.iter().any(|node| image.broker(*node).is_some());
+    let may_hang = image.topic(TRANSACTION_STATE).is_some() && (has_started || is_partial);
+    end <= Some(restore.end) && !may_hang
+}
+
 fn continue_at(mut head: RemoteHead, end: Option<i64>, covering: Option<Covering>) -> RemoteHead {
     if let Some(covering) = covering {
         head.advance_start(covering.start);
@@ -205,6 +238,36 @@ fn continue_at(mut head: RemoteHead, end: Option<i64>, covering: Option<Covering
     head
 }
 
+/// The partitions whose offsets clients know, and whose leaders have not reported.
+pub fn unreported(image: &Image, ends: &Ends) -> Vec<PartitionKey> {
+    let topics = image.topics().filter(|topic| !is_internal(&topic.name));
+    let keys = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)));
+    keys.filter(|key| !ends.contains_key(key)).collect()
+}
+
+impl Restorable {
+    /// Lets a partition continue no earlier than in the metadata of a `previous` snapshot. `now_ms` is wall-clock time.
+    pub fn keep_end(&mut self, key: PartitionKey, previous: &Image, now_ms: i64) {
+        let end = restored_end(previous, key);
+        if end <= restored_end(&self.image, key) {
+            return;
+        }
+
+        let is_uploaded = self.image.topic_name(&key.0).is_some_and(|topic| self.image.is_uploaded(topic));
+        let head = match self.image.tiering().head(key).filter(|_| is_uploaded) {
+            // Skipping offsets would give up the records of that manifest.
+            Some(head) if head.restore.is_some_and(|restore| restore.root.is_some()) => return,
+            Some(head) => continue_at(RemoteHead::clone(head), Some(end), None),
+            None => RemoteHead::empty(FIRST_VERSION, end, now_ms),
+        };
+        self.image.apply(&Record::RemoteHead { topic: key.0, index: key.1, head: Some(Box::new(head)) });
+    }
+}
+
+fn restored_end(image: &Image, key: PartitionKey) -> i64 {
+    image.tiering().head(key).map_or(0, |head| head.restore.map_or(head.end, |restore| restore.end))
+}
+
 fn name(topic: &TopicImage, index: i32) -> String {
     format!("{}-{index}", topic.name)
 }
@@ -212,7 +275,7 @@ fn name(topic: &TopicImage, index: i32) -> String {
 #[cfg(test)]
 mod tests {
     use millrace_metadata::partition::PartitionDelta;
-    use millrace_metadata::tiering::REMOTE_STORAGE_ENABLE;
+    use millrace_metadata::tiering::{BucketClaim, Generation, REMOTE_STORAGE_ENABLE};
     use millrace_metadata::{ConfigResource, DirId, NO_NODE, PartitionImage, TopicId};
 
     use super::*;
@@ -310,6 +373,49 @@ mod tests {
         let restorable = cut.restorable(0);
         assert!(restorable.is_partial && restorable.image.tiering().head(STATE).is_none());
         assert_eq!(restorable.image.tiering().head(TIERED).unwrap().restore.unwrap().root, None);
+    }
+
+    #[test]
+    fn a_whole_snapshot_keeps_the_records_of_an_unfinished_restore() {
+        let restore = Some(RestorePoint { root: root(25), end: 20 });
+        let generation = Generation { incarnation: 1, number: 1 };
+        let claim = BucketClaim { generation, token: 1, opened_ms: 0, is_rolled_back: false };
+        for (has_transactions, end, is_partial) in [
+            (false, None, false),
+            (false, Some(20), false),
+            (false, Some(21), true),
+            (true, None, false),
+            (true, Some(20), true),
+        ] {
+            let mut image = with_head(image(), TIERED, RemoteHead { restore, ..head(0, 10) });
+            image.apply(&Record::BucketClaim(Box::new(claim)));
+            let mut ends = Ends::from([(LOCAL, 30), (STATE, 5)]);
+            ends.extend(end.map(|end| (TIERED, end)));
+            if end.is_none() {
+                image = changed(image, TIERED, PartitionDelta { leader: Some(NO_NODE), ..PartitionDelta::default() });
+            }
+            if !has_transactions {
+                image.apply(&Record::RemoveTopic { id: STATE.0 });
+            }
+
+            let cut = Cut::new(image.into(), ends, |_| false).unwrap();
+            let restorable = cut.restorable(0);
+            assert!(!cut.restorable(RESTORE_MS).is_partial);
+            assert_eq!(restorable.is_partial, is_partial, "{end:?}");
+            assert_eq!(restorable.image.tiering().head(TIERED).unwrap().restore == restore, !is_partial);
+        }
+    }
+
+    #[test]
+    fn an_unreported_partition_keeps_its_previous_end() {
+        let previous = cut().restorable(0).image;
+        let mut next = partial(&image(), &Ends::new(), 0);
+        for key in unreported(&image(), &Ends::new()) {
+            next.keep_end(key, &previous, 0);
+        }
+
+        assert_eq!([TIERED, LOCAL, STATE].map(|key| restored_end(&next.image, key)), [20, 30, 0]);
+        assert_eq!(next.image.tiering().head(TIERED).unwrap().root, root(10));
     }
 
     #[test]

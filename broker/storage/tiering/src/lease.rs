@@ -127,6 +127,11 @@ pub(crate) async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<
     check(host, claim).await
 }
 
+/// Whether two copies of a cluster have competed in this incarnation.
+pub async fn is_disputed(bucket: &dyn Bucket, incarnation: u32) -> Result<bool, TieringError> {
+    Ok(list(bucket).await?.contains(&dispute_name(incarnation)))
+}
+
 /// Returns a lease that the bucket has accepted, and that is no older than the current one.
 async fn store(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, TieringError> {
     let Checked { lease, stored, .. } = check(host, claim).await?;

@@ -15,7 +15,7 @@ use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::positions::{Coordinator, CutError, Positions, has_transactions};
-use self::write::{Written, write};
+use self::write::{Written, write, write_cut};
 use super::context::Context;
 
 /// How often a waiting cut looks for new heads in each upload interval.
@@ -26,9 +26,11 @@ const MIN_WAIT: Duration = Duration::from_secs(10);
 /// An operator is warned once the snapshots have been partial for this long.
 const PARTIAL_WARNING: Duration = Duration::from_secs(300);
 /// How long a stopping broker waits for its last snapshot, and between its attempts.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const STOP_TIMEOUT: Duration = Duration::from_secs(6);
 const STOP_POLL: Duration = Duration::from_millis(20);
 const POLLS_PER_UPLOAD: u32 = 25;
+/// After this long, the last snapshot leaves out the uploads that are behind.
+const STOP_UPLOAD_WAIT: Duration = Duration::from_secs(4);
 
 pub async fn run(cx: Context) {
     let mut task = Task::new(cx);
@@ -105,14 +107,15 @@ impl Task {
 
     /// Brokers that stop together disturb each other's cuts, so a snapshot of any of them counts.
     async fn last_snapshot(&mut self, stop_ms: i64) -> Result<(), TieringError> {
+        let upload_deadline = Instant::now() + STOP_UPLOAD_WAIT;
         let cx = self.cx.clone();
         let claim = cx.claim().ok_or(TieringError::Unclaimed)?;
         cx.run(async move |cx| claim::verify(&*cx.objects().bucket, claim).await).await?;
         let index = cx.image().index;
 
         loop {
-            if let Some((cut, time_ms)) = self.uploaded_cut().await {
-                cx.run(async move |cx| write(cx, cut.image(), cut.restorable(time_ms), time_ms).await).await?;
+            if let Some((cut, time_ms)) = self.uploaded_cut(upload_deadline).await {
+                cx.run(async move |cx| write_cut(cx, &cut, time_ms).await).await?;
             }
 
             let mut stored = cx.run(async |cx| snapshots::list(&*cx.objects().bucket).await).await?;
@@ -125,11 +128,15 @@ impl Task {
     }
 
     /// `None` if the cut must be taken again.
-    async fn uploaded_cut(&mut self) -> Option<(Cut, i64)> {
+    async fn uploaded_cut(&mut self, upload_deadline: Instant) -> Option<(Cut, i64)> {
         let (mut cut, time_ms) = self.take_cut().await.ok()?;
 
+        let mut transaction_ends = None;
         for poll in 0.. {
-            if cut.awaited().is_none() {
+            let Some(partition) = cut.awaited() else { break };
+            let is_late = poll >= POLLS_PER_UPLOAD && Instant::now() >= upload_deadline;
+            if is_late && !self.awaits_transaction(&cut, &mut transaction_ends).await {
+                tracing::info!(partition, "the last snapshot lacks records whose upload is behind");
                 break;
             }
             // Again, because a transaction may have ended.
@@ -182,8 +189,11 @@ impl Task {
         }
 
         self.has_backlog = cut.awaited().is_some();
-        let written = cx.run(async move |cx| write(cx, cut.image(), cut.restorable(time_ms), time_ms).await).await?;
-        self.report(written, "a partition of __transaction_state has no leader, or its upload is behind");
+        let written = cx.run(async move |cx| write_cut(cx, &cut, time_ms).await).await?;
+        self.report(
+            written,
+            "a restored partition or one of __transaction_state has no leader, or its upload is behind",
+        );
         Ok(())
     }
 
@@ -197,7 +207,12 @@ impl Task {
 
         let transaction_ms = self.cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
         let transaction_wait = Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS;
-        if !has_transactions(cut.image()) || waited >= transaction_wait {
+        waited < transaction_wait && self.awaits_transaction(cut, transaction_ends).await
+    }
+
+    /// Asks the leaders once for each cut, and keeps their response in `transaction_ends`.
+    async fn awaits_transaction(&self, cut: &Cut, transaction_ends: &mut Option<Ends>) -> bool {
+        if !has_transactions(cut.image()) {
             return false;
         }
 
@@ -212,8 +227,10 @@ impl Task {
         tracing::debug!(why, "writing a partial snapshot");
         let Positions { image, ends, time_ms } = self.coordinator.latest().await;
 
-        let written =
-            self.cx.run(async move |cx| write(cx, &image, cut::partial(&image, &ends, time_ms), time_ms).await).await?;
+        let written = self
+            .cx
+            .run(async move |cx| write(cx, &image, &ends, cut::partial(&image, &ends, time_ms), time_ms).await)
+            .await?;
         self.report(written, why);
         Ok(())
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millrace_controller::{check_metadata_size, encode_metadata};
 use millrace_metadata::Image;
 use millrace_security::encryption::MasterKeys;
-use millrace_tiering::cut::Restorable;
+use millrace_tiering::cut::{self, Cut, Ends, Restorable};
 use millrace_tiering::restore_target::RestoreTarget;
 use millrace_tiering::snapshots::{self, Snapshot};
 use millrace_tiering::{TieringError, claim, lease};
@@ -21,10 +21,16 @@ pub struct Written {
     pub warnings: Vec<String>,
 }
 
+/// As [`write()`], for what the cut has covered so far.
+pub async fn write_cut(cx: &Context, cut: &Cut, time_ms: i64) -> Result<Option<Written>, TieringError> {
+    write(cx, cut.image(), cut.ends(), cut.restorable(time_ms), time_ms).await
+}
+
 /// Stores the snapshot of `image`, which was current at `time_ms`. `None` if that is no longer allowed. Blocks.
 pub async fn write(
     cx: &Context,
     image: &Image,
+    ends: &Ends,
     mut restorable: Restorable,
     time_ms: i64,
 ) -> Result<Option<Written>, TieringError> {
@@ -42,6 +48,16 @@ pub async fn write(
         return Ok(None);
     }
 
+    // A restore must not assign their offsets again.
+    let unreported = cut::unreported(image, ends);
+    if !unreported.is_empty()
+        && let Some(previous) = newest_image(cx, id.incarnation).await?
+    {
+        for key in unreported {
+            restorable.keep_end(key, &previous, time_ms);
+        }
+    }
+
     let (body, warnings) = encode(cx, &mut restorable, &id.to_string());
     snapshots::write(bucket, &Snapshot { body, ..snapshot }, image.index, time_ms).await?;
     cx.tiering.snapshot_ms.store(time_ms, Ordering::Relaxed);
@@ -55,6 +71,24 @@ pub async fn write(
     expired?;
     lease::expire(bucket).await?;
     Ok(Some(Written { is_partial: id.is_partial, warnings }))
+}
+
+/// What the newest snapshot restores that this broker can read.
+async fn newest_image(cx: &Context, incarnation: u32) -> Result<Option<Image>, TieringError> {
+    let bucket = &*cx.tiering.objects.bucket;
+    let key_file = cx.broker.config.current().aws.secret_keys.clone();
+    let keys = key_file.and_then(|path| MasterKeys::load(&path).ok()).unwrap_or_default();
+
+    for id in snapshots::list(bucket).await?.into_iter().rev().filter(|id| id.incarnation == incarnation) {
+        let snapshot = match snapshots::read(bucket, id).await {
+            Err(TieringError::Missing(_) | TieringError::Damaged(_) | TieringError::Denied(_)) => continue,
+            read => read?,
+        };
+        if let Ok((body, _)) = SnapshotBody::open(&snapshot.body, &keys, &id.to_string()) {
+            return Ok(body.image());
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the body and the warnings. Unless the body is encrypted, it has no credentials, and the topics that need

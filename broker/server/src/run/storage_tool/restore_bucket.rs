@@ -27,12 +27,13 @@ use millrace_tiering::claim::{self, StoredClaim};
 use millrace_tiering::restore::{Inventory, blocked_partitions, unreadable_partitions};
 use millrace_tiering::snapshots::SnapshotId;
 use millrace_tiering::takeover::SILENT_INTERVALS;
-use millrace_tiering::{Objects, PageCache, damage};
+use millrace_tiering::{Objects, PageCache, damage, lease};
 
 use super::snapshot_source::{Source, load_first};
 
 /// A cluster whose last snapshot is younger may still run, however short its upload interval.
 const MIN_SILENCE_MS: i64 = 180_000;
+const DISPUTED: &str = "Two copies of the cluster have used the bucket. The snapshot is of the one that started first, which may be a clone.";
 
 type Failure = Box<dyn Error>;
 
@@ -164,11 +165,13 @@ async fn plan(objects: &Objects, request: &BucketRestore, access: Access, keys: 
     }
 
     let needs_claim = earlier.is_none() && !read_only;
+    let is_disputed = lease::is_disputed(bucket, source.id.incarnation).await?;
+    let risks = is_disputed.then(|| DISPUTED.to_owned()).into_iter().chain(risk(&inventory, &source));
     let snapshot = BucketReport {
         brokers: claim.brokers.clone(),
         changes: restored.changes,
         unreadable_partitions: Vec::from_iter(offline),
-        confirmation: if needs_claim { risk(&inventory, &source) } else { None },
+        confirmation: if needs_claim { risks.reduce(|first, second| format!("{first} {second}")) } else { None },
         ..describe(&inventory, source)
     };
     let report = RestoreReport { snapshot, read_only, missing_records };

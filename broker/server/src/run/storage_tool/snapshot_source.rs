@@ -1,6 +1,5 @@
 //! Reads the snapshot that a restore starts from.
 
-use millrace_controller::import_metadata;
 use millrace_core::backup::{BodyError, SnapshotBody};
 use millrace_metadata::Image;
 use millrace_security::encryption::MasterKeys;
@@ -51,12 +50,7 @@ async fn load(bucket: &dyn Bucket, id: SnapshotId, keys: &MasterKeys) -> Result<
         }
     };
 
-    let Ok(records) = import_metadata(&body.metadata) else { return Ok(None) };
-    let mut image = Image::default();
-    for record in &records {
-        image.apply(record);
-    }
-
+    let Some(image) = body.image() else { return Ok(None) };
     let is_valid = !image.cluster_id.is_empty()
         && image.tiering().claim().is_some_and(|claim| claim.generation.incarnation == id.incarnation);
     Ok(is_valid.then_some(Source { id, image, body, is_encrypted, damaged: Vec::new() }))
