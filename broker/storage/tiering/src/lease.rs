@@ -105,19 +105,31 @@ pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<Checke
         // With a claim, this only brings the metadata up to date.
         host.submit(TieringCommand::Begin).await?;
         if current(host, claim)? == lease {
-            release(host, claim, lease.map_or(claim.token, |lease| lease.token)).await?;
+            dispute(host, claim, lease.map_or(claim.token, |lease| lease.token)).await?;
         }
     }
 }
 
-/// The dispute comes first, because a released claim is never checked again.
-async fn release(host: &impl Host, claim: BucketClaim, token: u64) -> Result<(), TieringError> {
+/// Stores the dispute and then releases the claim, which is never checked again afterwards.
+async fn dispute(host: &impl Host, claim: BucketClaim, token: u64) -> Result<(), TieringError> {
     let name = dispute_name(claim.generation.incarnation);
     match host.objects().bucket.create_object(&name, encode(token).into()).await {
         // A copy that may not write is not meant to own the bucket.
         Ok(_) | Err(RequestError::Denied(_)) => host.submit(TieringCommand::Release { token }).await,
         // Unlike an outage, this stops all eviction. The next check tries again.
         Err(RequestError::Unavailable(_)) => Err(TieringError::AwaitsTakeover),
+    }
+}
+
+/// Returns once `claim` is released. The controller ignores a release that a renewal has overtaken.
+pub(crate) async fn release(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+    loop {
+        let image = host.image();
+        let current = image.tiering().claim().filter(|current| current.token == claim.token);
+        if current.ok_or(TieringError::Interrupted)?.is_rolled_back {
+            return Ok(());
+        }
+        host.submit(TieringCommand::Release { token: image.tiering().newest_token().unwrap_or(claim.token) }).await?;
     }
 }
 

@@ -75,16 +75,14 @@ async fn verify(host: &impl Host) -> Result<Option<BucketClaim>, TieringError> {
         host.submit(command).await?;
     }
 
-    let image = host.image();
-    let Some(claim) = image.tiering().claim() else { return Ok(None) };
+    let Some(claim) = host.image().tiering().claim() else { return Ok(None) };
     match claim::verify(bucket, claim).await {
         Ok(()) | Err(TieringError::Unclaimed) if claim.generation.number == 0 => Ok(None),
         Ok(()) => lease::check(host, claim).await.map(|_| Some(claim)),
         // The controller and new brokers must know that the bucket no longer keeps this cluster's records.
         Err(TieringError::Superseded) if host.has_leases() => {
-            let token = image.tiering().newest_token().unwrap_or(claim.token);
-            // The next check repeats it.
-            drop(host.submit(TieringCommand::Release { token }).await);
+            // Without a controller, the next check repeats it.
+            drop(lease::release(host, claim).await);
             Err(TieringError::Superseded)
         }
         Err(TieringError::AwaitsTakeover) if matches!(claim::is_superseded(bucket, claim).await, Ok(true)) => {

@@ -54,22 +54,10 @@ impl Plan {
         }
         damage::report(host, &self.losses).await?;
 
-        self.release(host).await?;
+        lease::release(host, self.claim).await?;
         host.submit(TieringCommand::Reclaim { incarnation: self.incarnation }).await?;
         let is_replaced = host.image().tiering().claim().is_some_and(|claim| claim.token != self.claim.token);
         if is_replaced { Ok(()) } else { Err(TieringError::Interrupted) }
-    }
-
-    /// The controller ignores a release that a renewal has overtaken.
-    async fn release(&self, host: &impl Host) -> Result<(), TieringError> {
-        loop {
-            let image = host.image();
-            let claim = image.tiering().claim().filter(|claim| claim.token == self.claim.token);
-            if claim.ok_or(TieringError::Interrupted)?.is_rolled_back {
-                return Ok(());
-            }
-            host.submit(TieringCommand::Release { token: image.tiering().newest_token().unwrap_or_default() }).await?;
-        }
     }
 }
 

@@ -120,6 +120,7 @@ impl Host for History {
             return Err(ApiError::new(ErrorCode::RequestTimedOut, "no controller").into());
         }
 
+        let newest_token = self.image().tiering().newest_token();
         let sequence = self.image().tiering().lease().map_or(1, |lease| lease.sequence + 1);
         let token = self.broker_epoch.unsigned_abs() << 32 | sequence;
         let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch };
@@ -127,6 +128,7 @@ impl Host for History {
         self.image.borrow_mut().apply(&match command {
             TieringCommand::Begin => return Ok(()),
             TieringCommand::Renew { .. } => Record::BucketLease(Box::new(lease)),
+            TieringCommand::Release { token } if Some(token) != newest_token => return Ok(()),
             TieringCommand::Release { .. } => {
                 Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM }))
             }
@@ -363,6 +365,20 @@ fn a_lost_lease_stops_eviction_without_the_controller() {
     owner.has_controller.set(false);
     assert!(finish(ownership.check(&owner, &Status::default())).is_err());
     assert!(!ownership.allows_eviction());
+}
+
+#[test]
+fn a_superseded_cluster_releases_its_claim_despite_a_concurrent_renewal() {
+    let (owner, mut ownership) = confirmed();
+    finish(millrace_tiering::claim::create(&*owner.objects.bucket, 1, &Default::default())).unwrap();
+
+    let status = Status::default();
+    let mut check = Box::pin(ownership.check(&owner, &status));
+    assert!(check.as_mut().now_or_never().is_none());
+    finish(owner.submit(TieringCommand::Renew { token: 0 })).unwrap();
+
+    assert!(matches!(finish(check), Err(TieringError::Superseded)));
+    assert!(owner.image().tiering().claim().unwrap().is_rolled_back);
 }
 
 #[test]
