@@ -203,6 +203,9 @@ impl Progress {
         }
         if let Some(tracker) = &mut locked.tracker {
             tracker.commit_limit = commit_limit;
+        } else if let Some(queues) = &mut locked.queues {
+            // No follower is left whose fetch would complete them.
+            Queues::complete_up_to(&mut queues.delete_records, i64::MAX, &mut completions);
         }
 
         self.complete_written(&mut locked, &mut completions);

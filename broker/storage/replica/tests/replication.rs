@@ -371,6 +371,31 @@ async fn delete_records_waits_for_all_live_replicas() {
     assert_eq!(ended.await.unwrap(), Err(CommitError::NotLeader));
 }
 
+#[tokio::test]
+async fn delete_records_does_not_wait_for_followers_that_a_reassignment_removes() {
+    for (brokers, staying) in [(2, &[1][..]), (3, &[1]), (3, &[1, 2])] {
+        let mut c = Cluster::new(brokers, 1);
+        c.append(1, 1000, -1).unwrap();
+        c.settle();
+        let partition = c.p(1);
+        assert_eq!(partition.trim(1).await.unwrap(), 1);
+        let timeout = std::time::Duration::from_secs(20);
+        let ended = tokio::spawn(async move { partition.wait_for_low_watermark(1, timeout).await });
+        tokio::task::yield_now().await;
+
+        let nodes = Some(staying.iter().copied().collect());
+        let dirs = Some(c.state().dirs.iter().copied().take(staying.len()).collect());
+        c.change(PartitionDelta { leader: Some(1), replicas: nodes.clone(), isr: nodes, dirs, ..Default::default() });
+        c.apply(1);
+        for follower in &staying[1..] {
+            c.apply(*follower);
+            c.fetch(*follower, true);
+            c.fetch(*follower, true);
+        }
+        assert_eq!(ended.await.unwrap(), Ok(()), "{staying:?} of {brokers}");
+    }
+}
+
 /// All brokers have one record. Then the followers crash, and broker 1 appends five more and deletes those below
 /// `start`.
 async fn left_behind(brokers: i32, start: i64) -> Cluster {
