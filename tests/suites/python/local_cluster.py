@@ -24,8 +24,9 @@ def wait(what: str, condition: Callable[[], bool], timeout_seconds: int = TIMEOU
 
 
 def localize(text: str) -> str:
-    """Moves `node2:9092` to `localhost:29092`, and the nodes' files to the working directory."""
-    text = re.sub(r"node(\d):(\d{4})", r"localhost:\1\2", text)
+    """Moves `node2:9092` to `localhost:12092`, and the nodes' files to the working directory."""
+    # From port 32768 on, an outgoing connection could take the port of a stopped node.
+    text = re.sub(r"node(\d):9(\d{3})", r"localhost:1\1\2", text)
     return text.replace("DNS:node$n", "DNS:localhost").replace("/etc/millrace/", "")
 
 
@@ -38,7 +39,7 @@ def shell(script: str) -> None:
 
 def is_ready(node: int) -> bool:
     try:
-        with HTTP.open(f"http://127.0.0.1:{node}9644/readyz", timeout=TIMEOUT_SECONDS):
+        with HTTP.open(f"http://127.0.0.1:1{node}644/readyz", timeout=TIMEOUT_SECONDS):
             return True
     except OSError:
         return False
@@ -49,7 +50,7 @@ class Cluster:
 
     def __init__(self) -> None:
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
-        self.settings = {node: {"log.dirs": f"data{node}", "http.listeners": f"127.0.0.1:{node}9644"} for node in NODES}
+        self.settings = {node: {"log.dirs": f"data{node}", "http.listeners": f"127.0.0.1:1{node}644"} for node in NODES}
 
     def configure(self, properties: str, nodes: tuple[int, ...] = NODES) -> None:
         """Applies settings that are written for `node1`. They take effect at the next start."""
@@ -66,7 +67,12 @@ class Cluster:
             self.processes[node] = subprocess.Popen([os.environ["MILLRACE_BROKER"], file], stdout=sys.stderr)
 
         for node in nodes:
-            wait(f"node {node} to be ready", partial(is_ready, node))
+            wait(f"node {node} to be ready", partial(self.has_started, node))
+
+    def has_started(self, node: int) -> bool:
+        status = self.processes[node].poll()
+        assert status is None, f"node {node} exited with {status}"
+        return is_ready(node)
 
     def stop(self, *nodes: int) -> None:
         for node in nodes:
