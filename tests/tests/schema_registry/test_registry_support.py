@@ -72,6 +72,9 @@ def leader(topic):
 def produce(topic, records, **config):
     """Each record is a dict of `Producer.produce`'s arguments. Returns their errors."""
     producer = Producer({**KAFKA, "enable.idempotence": True, "linger.ms": 1000, **config})
+    # Metadata that arrives during the flush can split the records into several batches.
+    if len(records) > 1:
+        producer.list_topics(topic, timeout=30)
     errors = []
     for arguments in records:
         producer.produce(topic, on_delivery=lambda error, _: errors.append(error), **arguments)
