@@ -90,7 +90,7 @@ fn a_partition_with_lost_objects_has_no_restorable_end() -> Result<()> {
 }
 
 #[test]
-fn a_restore_lists_a_missing_chunk_and_a_partition_that_cannot_start_without_it() -> Result<()> {
+fn a_restore_lists_a_truncated_or_missing_chunk_and_a_partition_that_cannot_start_without_it() -> Result<()> {
     let bucket = Bucket::new()?;
     let mut old = bucket.start(&bucket.plan(1))?;
     old.create_topic("orders", 1, 1, &[])?;
@@ -103,10 +103,17 @@ fn a_restore_lists_a_missing_chunk_and_a_partition_that_cannot_start_without_it(
     bucket.wait_for_whole_snapshot(&mut old)?;
     destroy(&mut old)?;
 
-    files_with(&bucket.path(), &label(0)).iter().try_for_each(fs::remove_file)?;
-    let (_, out, _) = bucket.try_restore(bucket.scratch("new"), &["--yes", "-o", "json"])?;
-    let report = serde_json::from_str::<Value>(&out)?["bucket"].take();
-    assert!(report["missing_records"].to_string().contains("orders-0 between offsets 0 and 35"), "{report}");
-    assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
+    let chunk = files_with(&bucket.path(), &label(0)).remove(0);
+    for size in [Some(chunk.metadata()?.len() - 1), Some(1_000), Some(0), None] {
+        match size {
+            Some(size) => fs::File::options().write(true).open(&chunk)?.set_len(size)?,
+            None => fs::remove_file(&chunk)?,
+        }
+
+        let (_, out, _) = bucket.try_restore(bucket.scratch("new"), &["--dry-run", "-o", "json"])?;
+        let report = serde_json::from_str::<Value>(&out)?["bucket"].take();
+        assert!(report["missing_records"].to_string().contains("orders-0 between offsets 0 and 35"), "{report}");
+        assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
+    }
     Ok(())
 }

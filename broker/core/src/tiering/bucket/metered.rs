@@ -130,6 +130,10 @@ impl Bucket for MeteredBucket {
         self.inner.list_objects(folder)
     }
 
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, Option<u64>), RequestError>> {
+        self.inner.list_sizes(folder)
+    }
+
     fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
         self.inner.delete_objects(names)
     }

@@ -34,7 +34,7 @@ impl From<RequestError> for BucketError {
     }
 }
 
-/// Implement all five requests. Their defaults serve only implementations for release 0.3.0.
+/// Implement all requests. Their defaults serve only implementations for release 0.3.0.
 pub trait Bucket: Send + Sync {
     /// Stores the concatenation of `parts`, atomically and durably.
     fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
@@ -58,6 +58,11 @@ pub trait Bucket: Send + Sync {
     /// The names of all objects below `folder`, in no order.
     fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
         Box::pin(self.list(folder).err_into())
+    }
+
+    /// As [`Bucket::list_objects`], with the size of each in bytes if the bucket knows it.
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, Option<u64>), RequestError>> {
+        Box::pin(self.list_objects(folder).map_ok(|name| (name, None)))
     }
 
     /// Ignores objects that do not exist. After any error, some of them may be deleted.

@@ -5,6 +5,7 @@ use std::future::ready;
 use std::ops::Range;
 
 use bytes::Bytes;
+use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use parking_lot::Mutex;
@@ -43,9 +44,15 @@ impl Bucket for MemoryBucket {
     }
 
     fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
+        Box::pin(self.list_sizes(folder).map_ok(|(name, _)| name))
+    }
+
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, Option<u64>), RequestError>> {
         let prefix = format!("{folder}/");
-        let names: Vec<_> = self.objects.lock().keys().filter(|name| name.starts_with(&prefix)).cloned().collect();
-        Box::pin(stream::iter(names.into_iter().map(Ok)))
+        let objects = self.objects.lock();
+        let listed = objects.iter().filter(|(name, _)| name.starts_with(&prefix));
+        let sizes: Vec<_> = listed.map(|(name, bytes)| Ok((name.clone(), Some(bytes.len() as u64)))).collect();
+        Box::pin(stream::iter(sizes))
     }
 
     fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {

@@ -48,6 +48,7 @@ mod tests {
         }
         assert_eq!(bucket.get_object("a/2", None).await.unwrap().unwrap(), "first");
         assert_eq!(list(bucket, "a").await, ["a/2", "a/b/1"]);
+        assert_eq!(bucket.list_sizes("a/b").try_next().await.unwrap(), Some(("a/b/1".to_owned(), Some(5))));
 
         bucket.delete_objects(vec!["a/b/1".to_owned(), "a/absent".to_owned()]).await.unwrap();
         assert_eq!(list(bucket, "a").await, ["a/2"]);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryFutureExt};
+use futures::{StreamExt, TryFutureExt, TryStreamExt};
 use millrace_config::{BucketConfig, S3Options};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -147,6 +147,10 @@ impl Bucket for ServerBucket {
     }
 
     fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
+        Box::pin(self.list_sizes(folder).map_ok(|(name, _)| name))
+    }
+
+    fn list_sizes<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<(String, Option<u64>), RequestError>> {
         let objects = self.store.list(Some(&folder.into()));
         let objects = match &self.backend {
             Backend::Directory(directory) => directory.others.list(objects),
@@ -155,7 +159,7 @@ impl Bucket for ServerBucket {
 
         Box::pin(stream::try_unfold(objects, |mut objects| async {
             let object = within(PAGE_TIMEOUT, objects.next()).await?.transpose().map_err(failed)?;
-            Ok(object.map(|object| (object.location.into(), objects)))
+            Ok(object.map(|object| ((object.location.into(), Some(object.size)), objects)))
         }))
     }
 

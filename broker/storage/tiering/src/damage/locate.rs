@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, stream};
 use millrace_log::PartitionKey;
 use millrace_metadata::Image;
-use millrace_metadata::tiering::{Damage, DamageUpdate, Location, ObjectId, RemoteHead, TieringCommand};
+use millrace_metadata::tiering::{Damage, DamageUpdate, Location, RemoteHead, TieringCommand};
 
+use super::listing::Listing;
 use crate::error::TieringError;
-use crate::format::{CHUNK, DATA_FOLDER, Entry, parse_object_name};
+use crate::format::{CHUNK, Entry};
 use crate::host::Host;
-use crate::object_set::ObjectSet;
 use crate::objects::{Objects, PageCache};
 use crate::status::Status;
 
@@ -22,18 +22,12 @@ pub type Losses = BTreeMap<PartitionKey, Damage>;
 /// Compares the manifests of `image` with a listing of the bucket. Reads no records.
 pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringError> {
     // Every object of the image was stored before this listing begins.
-    let mut stored = ObjectSet::default();
-    let mut names = objects.bucket.list_objects(DATA_FOLDER);
-    while let Some(name) = names.try_next().await? {
-        if let Some(id) = parse_object_name(&name) {
-            stored.insert(id);
-        }
-    }
+    let listing = Listing::read(&*objects.bucket).await?;
 
     let uncached = Objects { bucket: objects.bucket.clone(), pages: PageCache::new(0) };
     let mut losses = Losses::new();
     let mut results = stream::iter(image.tiering().heads())
-        .map(async |(key, head)| (*key, locate(&uncached, head, |id| !stored.contains(id)).await))
+        .map(async |(key, head)| (*key, locate(&uncached, head, |location| listing.lacks(location)).await))
         .buffer_unordered(CONCURRENT_PARTITIONS);
     while let Some((key, damage)) = results.next().await {
         losses.extend(damage?.map(|damage| (key, damage)));
@@ -78,14 +72,14 @@ pub(super) fn root_entry(location: Location, start: i64, end: i64) -> Entry {
 async fn locate(
     objects: &Objects,
     head: &RemoteHead,
-    is_lost: impl Fn(ObjectId) -> bool,
+    is_lost: impl Fn(Location) -> bool,
 ) -> Result<Option<Damage>, TieringError> {
     let mut entries = Vec::from_iter(head.root.map(|root| root_entry(root, head.start, head.end)));
     entries.extend(head.restore.and_then(|restore| Some(root_entry(restore.root?, head.end, restore.end))));
     let mut damage: Option<Damage> = None;
 
     while let Some(entry) = entries.pop() {
-        if !is_lost(entry.location.object) {
+        if !is_lost(entry.location) {
             if entry.level <= CHUNK {
                 continue;
             }
@@ -146,7 +140,7 @@ pub async fn report_failed_reads(host: &impl Host, status: &Status) -> Result<()
 
     for (key, ids) in &unreadable {
         if let Some(head) = image.tiering().head(*key).filter(|_| host.has_leases())
-            && let Some(damage) = locate(host.objects(), head, |id| ids.contains(&id)).await?
+            && let Some(damage) = locate(host.objects(), head, |location| ids.contains(&location.object)).await?
         {
             losses.insert(*key, damage);
         }

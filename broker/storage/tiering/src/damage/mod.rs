@@ -1,5 +1,6 @@
 //! Finds the records that the bucket has lost, and keeps their offsets in the metadata until they can be read again.
 
+mod listing;
 mod locate;
 mod verify;
 

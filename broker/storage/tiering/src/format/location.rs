@@ -5,6 +5,8 @@
 //! location   incarnation:u32 generation:u32 writer:u64 counter:u32 offset:u32 length:u32 CRC32C:u32
 //! ```
 
+use std::ops::Range;
+
 use bytes::{Buf, BufMut};
 use millrace_metadata::tiering::{Generation, Location, ObjectId};
 
@@ -33,6 +35,12 @@ fn hex(digits: &str) -> Option<u32> {
 /// The location of `bytes` at `offset` in `object`.
 pub fn locate(object: ObjectId, offset: usize, bytes: &[u8]) -> Location {
     Location { object, offset: offset as u32, len: bytes.len() as u32, checksum: crc_fast::crc32_iscsi(bytes) }
+}
+
+/// The bytes of its object that `location` stands for.
+pub fn byte_range(location: Location) -> Range<u64> {
+    let start = u64::from(location.offset);
+    start..start + u64::from(location.len)
 }
 
 pub fn put_generation(out: &mut Vec<u8>, generation: Generation) {

@@ -8,7 +8,7 @@ pub(crate) mod snapshot_id;
 
 pub use block::Block;
 pub use location::{DATA_FOLDER, object_name, parse_object_name};
-pub(crate) use location::{get_generation, get_location, locate, put_generation, put_location};
+pub(crate) use location::{byte_range, get_generation, get_location, locate, put_generation, put_location};
 pub use page::{BLOCK, CHUNK, Entry, Page};
 pub(crate) use snapshot_id::SNAPSHOT_FOLDER;
 
