@@ -31,6 +31,28 @@ fn a_sweep_finds_a_missing_chunk_and_the_leader_uploads_it_again() -> Result<()>
 }
 
 #[test]
+fn an_eviction_finds_the_chunks_that_were_lost_since_the_last_sweep() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 1);
+    let (bucket, mut cluster) = start_with(plan, &[("remote.log.erasure.deadline.ms", "86400000")])?;
+    cluster.create_topic(TOPIC, 1, 2, &[])?;
+    write(&cluster, TOPIC, 0..24_000)?;
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true"])?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    // No chunk has more than 9,000 records.
+    let [missing, truncated, zeroed] =
+        [0, 9_500, 19_000].map(|number| files_with(bucket.path(), &label(number)).remove(0));
+    fs::remove_file(missing)?;
+    fs::File::options().write(true).open(truncated)?.set_len(1_000)?;
+    fs::write(&zeroed, vec![0; zeroed.metadata()?.len() as usize])?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    assert!(!files_with(bucket.path(), &label(0)).is_empty());
+    check(&cluster, TOPIC, 0..24_000)
+}
+
+#[test]
 fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Result<()> {
     let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
     cluster.create_topic(TOPIC, 1, 2, &EVICTED)?;

@@ -180,6 +180,32 @@ fn nothing_is_evicted_while_s3_denies_reads() -> Result<()> {
     check(&cluster, "later", 0..2)
 }
 
+#[test]
+fn an_archived_chunk_stops_the_eviction_of_only_its_partition() -> Result<()> {
+    let (bucket, mut cluster) = start_with_s3(single_node().set_on(1, DEADLINE, "86400000"))?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    write(&cluster, TOPIC, 0..6_000)?;
+    set_topic_config(&mut cluster.connect(1)?, TOPIC, "remote.storage.enable", "true")?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    let chunk = bucket.proxy.requests().into_iter().find(|request| request.body_bytes >= 4 << 20).unwrap();
+    bucket
+        .proxy
+        .set_rule(move |request| if request.target == chunk.target { HttpFault::Denied } else { HttpFault::None });
+    set_topic_config(&mut cluster.connect(1)?, TOPIC, "local.retention.ms", "1")?;
+    cluster.create_topic("other", 1, 1, &EVICTED)?;
+    for number in 0..2 {
+        write(&cluster, "other", number..number + 1)?;
+        cluster.wait_evicted("other", 0, TIMEOUT)?;
+    }
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
+    wait_logged(&mut cluster, "403 Forbidden")?;
+
+    bucket.proxy.heal();
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 0..6_000)
+}
+
 /// Opening a FIFO blocks like a file on a hard NFS mount.
 #[test]
 fn a_directory_that_hangs_affects_no_other_topic() -> Result<()> {

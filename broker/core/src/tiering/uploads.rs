@@ -5,6 +5,7 @@ use std::time::Duration;
 use millrace_metadata::tiering::{HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
+use millrace_tiering::eviction::Evictor;
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::upload::Budget;
 use millrace_tiering::{Activity, Host, TieringError, damage, lease, retention};
@@ -29,6 +30,7 @@ pub async fn run(cx: Context) {
     let interval = cx.upload_interval();
     let mut backoff = Backoff::new(MIN_BACKOFF.min(interval), interval);
     let mut state = State::default();
+    let mut evictor = Evictor::default();
 
     loop {
         let started = Instant::now();
@@ -46,8 +48,9 @@ pub async fn run(cx: Context) {
             state.ownership.allows_eviction() && (result.is_ok() || !cx.tiering.status.has_unreported_damage());
         if !may_evict {
             cx.broker.replicas.suspend_eviction();
+            evictor = Evictor::default();
         } else if let Some(eviction) = eviction(&result) {
-            cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
+            evictor = cx.run(async move |cx| evict(cx, evictor, eviction).await).await;
         }
         cx.tiering.status.record(Activity::Round, &result, cx.now_ms());
 
@@ -145,6 +148,15 @@ fn eviction(round: &Result<Next, TieringError>) -> Option<Eviction> {
         }
         Ok(Next::AfterClaim) | Err(_) => None,
     }
+}
+
+/// Blocks on disk.
+async fn evict(cx: &Context, mut evictor: Evictor, eviction: Eviction) -> Evictor {
+    match eviction {
+        Eviction::Regular => evictor.run(cx, &cx.broker.replicas, &cx.tiering.status).await,
+        Eviction::ForSpace => cx.broker.replicas.evict(eviction, cx.now_ms()),
+    };
+    evictor
 }
 
 fn forget_stale_failures(cx: &Context) {

@@ -11,6 +11,7 @@ mod cursor;
 pub mod cut;
 pub mod damage;
 mod error;
+pub mod eviction;
 pub mod format;
 mod host;
 pub mod lease;

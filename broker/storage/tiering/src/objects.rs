@@ -1,15 +1,16 @@
 //! Reads parts of objects, verifies them, and caches the pages.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_metadata::tiering::Location;
+use millrace_metadata::tiering::{Location, ObjectId};
 use parking_lot::Mutex;
 
 use crate::bucket::Bucket;
 use crate::error::TieringError;
-use crate::format::{Block, Page, locate, object_name};
+use crate::format::{Block, Page, byte_range, locate, object_name};
 
 /// The memory of a cached page, beyond its stored size.
 const PAGE_OVERHEAD_BYTES: usize = 256;
@@ -88,17 +89,13 @@ impl Objects {
         location: Location,
         decode: impl FnOnce(Bytes) -> Option<T>,
     ) -> Result<T, TieringError> {
-        let name = object_name(location.object);
-        let start = u64::from(location.offset);
-        let Some(bytes) = self.bucket.get_object(&name, Some(start..start + u64::from(location.len))).await? else {
-            return Err(TieringError::Missing(name));
-        };
+        decode_verified(location, self.get(location.object, byte_range(location)).await?, decode)
+    }
 
-        let is_intact = locate(location.object, location.offset as usize, &bytes) == location;
-        if !is_intact {
-            return Err(TieringError::Damaged(name));
-        }
-        decode(bytes).ok_or(TieringError::Damaged(name))
+    /// Verifies nothing. The result is shorter if the object ends within `range`.
+    pub(crate) async fn get(&self, object: ObjectId, range: Range<u64>) -> Result<Bytes, TieringError> {
+        let name = object_name(object);
+        self.bucket.get_object(&name, Some(range)).await?.ok_or(TieringError::Missing(name))
     }
 
     pub async fn block(&self, location: Location) -> Result<Block, TieringError> {
@@ -122,4 +119,14 @@ impl Objects {
             None => Ok(Arc::default()),
         }
     }
+}
+
+/// Decodes `bytes` if they have the length and the checksum of `location`.
+pub(crate) fn decode_verified<T>(
+    location: Location,
+    bytes: Bytes,
+    decode: impl FnOnce(Bytes) -> Option<T>,
+) -> Result<T, TieringError> {
+    let intact = Some(bytes).filter(|bytes| locate(location.object, location.offset as usize, bytes) == location);
+    intact.and_then(decode).ok_or_else(|| TieringError::Damaged(object_name(location.object)))
 }

@@ -18,6 +18,7 @@ use millrace_replica::{
     Eviction, Rebuild, RemoteBatches, RemoteError, RemoteLog, RemoteRead, ReplicaManager, TimeQuery,
 };
 use millrace_tiering::damage::{self, Verifier};
+use millrace_tiering::eviction::Evictor;
 use millrace_tiering::format::lease::dispute_name;
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::snapshots::{self, Snapshot};
@@ -81,6 +82,7 @@ pub struct Context {
     broker_epoch: Cell<i64>,
     status: Arc<Status>,
     ownership: Cell<Ownership>,
+    evictor: Cell<Evictor>,
     verifier: Cell<Verifier>,
     lease: RefCell<lease::Timer>,
     /// One command is under way at a time.
@@ -117,6 +119,7 @@ impl Tasks {
             broker_epoch: Cell::default(),
             status,
             ownership: Cell::default(),
+            evictor: Cell::default(),
             verifier: Cell::default(),
             lease: RefCell::default(),
             submitting: tokio::sync::Mutex::default(),
@@ -223,18 +226,21 @@ impl Context {
 
     async fn upload(&self) -> Result<(), TieringError> {
         let result = self.rounds().await;
+        let mut evictor = self.evictor.take();
         if !self.ownership.get().allows_eviction() {
             self.replicas.suspend_eviction();
             return result.map(drop);
         }
 
-        let eviction = match result {
-            Ok(true) => Eviction::Regular,
-            Err(TieringError::Bucket(_) | TieringError::Interrupted) => Eviction::ForSpace,
+        let evicted = match result {
+            Ok(true) => evictor.run(self, &self.replicas, &self.status).await,
+            Err(TieringError::Bucket(_) | TieringError::Interrupted) => {
+                self.replicas.evict(Eviction::ForSpace, self.now_ms())
+            }
             Ok(false) | Err(_) => return result.map(drop),
         };
+        self.evictor.set(evictor);
 
-        let evicted = self.replicas.evict(eviction, self.now_ms());
         self.bucket.count(Count::Evictions, evicted as u64);
         self.has_changed.set(self.has_changed.get() || evicted > 0);
         if self.bucket.mutation == Some(Mutation::EvictsBeforeUpload) {

@@ -1,5 +1,6 @@
 //! Evicts uploaded records from the disks, and decides what is ready for an upload.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use millrace_log::{LogDir, PartitionKey};
@@ -76,15 +77,45 @@ impl ReplicaManager {
             {
                 let last = LastRetention { limits: partition.log().config().local_retention(), until_ms };
                 let (retention, time_ms) = last.at(now_ms);
-                partition.evict(retention, time_ms);
+                partition.evict(retention, i64::MAX, time_ms);
             }
         }
     }
 
+    /// The offsets that [`Eviction::Regular`] would evict now. `now_ms` is wall-clock time. Blocks on disk.
+    pub fn due_evictions(&self, now_ms: i64) -> Vec<(Arc<Partition>, Range<i64>)> {
+        let mut due = Vec::new();
+        for (partition, retention) in self.local_retentions(Eviction::Regular) {
+            let offsets = partition.or_warn(partition.due_offsets(retention, i64::MAX, now_ms));
+            due.extend(offsets.filter(|offsets| !offsets.is_empty()).map(|offsets| (partition, offsets)));
+        }
+        due
+    }
+
+    /// The replicas that may evict, and what each of them keeps.
+    fn local_retentions(&self, eviction: Eviction) -> impl Iterator<Item = (Arc<Partition>, Retention)> {
+        let short_of_space: Vec<_> = self.dirs().iter().filter(|dir| is_short_of_space(dir)).collect();
+
+        self.partitions().into_iter().filter(|partition| self.may_evict(partition)).filter_map(move |partition| {
+            let mut retention = partition.log().config().local_retention();
+            if short_of_space.iter().any(|dir| Arc::ptr_eq(dir, &partition.log_dir())) {
+                let half = (partition.size_bytes() / 2).cast_signed();
+                retention.bytes = if retention.bytes < 0 { half } else { retention.bytes.min(half) };
+            } else if eviction == Eviction::ForSpace {
+                return None;
+            }
+            Some((partition, retention))
+        })
+    }
+
     /// Returns the number of replicas that it shortened. `now_ms` is wall-clock time. Blocks on disk.
     pub fn evict(&self, eviction: Eviction, now_ms: i64) -> usize {
+        self.evict_below(eviction, |_| i64::MAX, now_ms)
+    }
+
+    /// As [`ReplicaManager::evict`], but each partition keeps the offsets from its `limit` on.
+    pub fn evict_below(&self, eviction: Eviction, limit: impl Fn(PartitionKey) -> i64, now_ms: i64) -> usize {
         let _evicting = self.shared().pending.evicting.lock();
-        let short_of_space: Vec<_> = self.dirs().iter().filter(|dir| is_short_of_space(dir)).collect();
         let mut shortened = 0;
         if eviction == Eviction::Regular {
             self.shared().pending.uploads.lock().evicted_ms = Some(now_ms);
@@ -93,24 +124,15 @@ impl ReplicaManager {
         let image = self.shared().image();
         self.shared().pending.uploads.lock().lost_manifests.retain(|key, _| image.partition_by_id(*key).is_some());
 
-        for partition in self.partitions().iter().filter(|partition| self.may_evict(partition)) {
+        for (partition, retention) in self.local_retentions(eviction) {
             // See `apply_retention`.
             if self.is_paused_for_backup() {
                 break;
             }
-
-            let mut retention = partition.log().config().local_retention();
-            if short_of_space.iter().any(|dir| Arc::ptr_eq(dir, &partition.log_dir())) {
-                let half = (partition.size_bytes() / 2).cast_signed();
-                retention.bytes = if retention.bytes < 0 { half } else { retention.bytes.min(half) };
-            } else if eviction == Eviction::ForSpace {
-                continue;
-            }
-
-            shortened += usize::from(partition.evict(retention, now_ms));
+            shortened += usize::from(partition.evict(retention, limit(partition.key()), now_ms));
         }
 
-        if shortened > 0 && !short_of_space.is_empty() {
+        if shortened > 0 && self.dirs().iter().any(|dir| is_short_of_space(dir)) {
             tracing::info!("a disk has less than {LOW_SPACE_PERCENT}% free space, so uploaded records leave it early");
         }
         shortened
@@ -147,26 +169,29 @@ impl Partition {
     }
 
     /// Returns whether the log is shorter.
-    fn evict(&self, retention: Retention, now_ms: i64) -> bool {
-        match self.try_evict(retention, now_ms) {
-            Ok(is_shortened) => return is_shortened,
-            Err(StoreError::Closed) => {}
-            Err(error) => {
-                tracing::warn!(topic = %self.topic(), partition = self.index(), %error, "failed to evict uploaded records");
-            }
-        }
-        false
-    }
+    fn evict(&self, retention: Retention, limit: i64, now_ms: i64) -> bool {
+        let due = self.or_warn(self.due_offsets(retention, limit, now_ms));
+        let Some(due) = due.filter(|due| !due.is_empty()) else { return false };
 
-    fn try_evict(&self, retention: Retention, now_ms: i64) -> Result<bool, StoreError> {
-        let start = self.local_start_offset();
-        let new_start = self.log().retained_from(start..self.evictable_end(), retention, now_ms)?;
-        if new_start > start {
-            self.store_evicted_timestamp(new_start);
-            self.log().set_log_start(new_start)?;
+        self.store_evicted_timestamp(due.end);
+        let is_shortened = self.or_warn(self.log().set_log_start(due.end)).is_some();
+        if is_shortened {
             self.withdraw_skipped();
         }
-        Ok(new_start > start)
+        is_shortened
+    }
+
+    fn due_offsets(&self, retention: Retention, limit: i64, now_ms: i64) -> Result<Range<i64>, StoreError> {
+        let start = self.local_start_offset();
+        let end = self.evictable_end().min(limit);
+        Ok(start..self.log().retained_from(start..end, retention, now_ms)?)
+    }
+
+    fn or_warn<T>(&self, step: Result<T, StoreError>) -> Option<T> {
+        if let Some(error) = step.as_ref().err().filter(|error| !matches!(error, StoreError::Closed)) {
+            tracing::warn!(topic = %self.topic(), partition = self.index(), %error, "failed to evict uploaded records");
+        }
+        step.ok()
     }
 
     /// Evicts the records up to `last_offset` if the bucket has them all, and returns whether it does. Blocks on disk.
