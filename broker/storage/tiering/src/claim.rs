@@ -84,7 +84,12 @@ async fn establish(bucket: &dyn Bucket, cluster_id: &str, claim: BucketClaim) ->
         create(bucket, incarnation, &stored).await?;
     }
     verify(bucket, claim).await?;
+    probe_conditions(bucket, incarnation).await
+}
 
+/// Creates the stored claim again, which the server must refuse.
+pub(crate) async fn probe_conditions(bucket: &dyn Bucket, incarnation: u32) -> Result<(), TieringError> {
+    let stored = read(bucket, incarnation).await?.ok_or(TieringError::Unclaimed)?;
     if write(bucket, incarnation, &stored).await? { Err(TieringError::IgnoresConditions) } else { Ok(()) }
 }
 

@@ -97,6 +97,9 @@ pub async fn audit_and_run(host: &impl Host, claim: BucketClaim) -> Result<Swept
     if checked.is_disputed {
         return Err(TieringError::Disputed);
     }
+
+    // The bucket may have moved to another server since it was claimed.
+    claim::probe_conditions(&*host.objects().bucket, claim.generation.incarnation).await?;
     run(host.objects(), claim, &host.settings(), host.now_ms()).await
 }
 
@@ -124,6 +127,10 @@ pub async fn run(
     let mut deleted_objects = 0;
     while let Some(names) = batches.try_next().await.map_err(|error| error.1)? {
         claim::verify(bucket, claim).await?;
+        if lease::is_disputed(bucket, claim.generation.incarnation).await? {
+            return Err(TieringError::Disputed);
+        }
+
         deleted_objects += names.len() as u64;
         bucket.delete_objects(names).await?;
     }

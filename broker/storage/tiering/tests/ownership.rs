@@ -14,6 +14,7 @@ use millrace_metadata::tiering::{
 };
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, PartitionImage, Record, TopicId};
 use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
+use millrace_tiering::format::lease::dispute_name;
 use millrace_tiering::format::{Page, object_name};
 use millrace_tiering::ownership::Ownership;
 use millrace_tiering::snapshots::{self, Snapshot};
@@ -220,6 +221,19 @@ fn a_server_that_ignores_conditions_is_refused_and_keeps_its_claim() {
 }
 
 #[test]
+fn a_bucket_that_has_moved_to_such_a_server_gets_uploads_but_no_sweep() {
+    let first = Arc::<Server>::default();
+    let mut owner = original_on(first.clone());
+    finish(sweep::audit_and_run(&owner, CLAIM)).unwrap();
+
+    owner.objects.bucket =
+        Arc::new(Server { stored: first.stored.clone(), ignores_conditions: true, ..Server::default() });
+    assert!(matches!(finish(sweep::audit_and_run(&owner, CLAIM)), Err(TieringError::IgnoresConditions)));
+    assert_eq!(finish(renew(&owner, 1)), 1);
+    assert!(may_evict(&owner));
+}
+
+#[test]
 fn a_new_cluster_does_not_claim_a_bucket_whose_claims_are_lost() {
     let server = Server::default();
     finish(server.put_object("snapshots/00000000-0000000000000001-2", Vec::new())).unwrap();
@@ -394,6 +408,10 @@ fn neither_copy_sweeps_once_one_has_lost_the_lease() {
 
     assert!(matches!(finish(sweep::audit_and_run(&copy, CLAIM)), Err(TieringError::AwaitsTakeover)));
     assert!(matches!(finish(sweep::audit_and_run(&owner, CLAIM)), Err(TieringError::Disputed)));
+
+    // This one began before the dispute.
+    assert!(matches!(finish(sweep::run(&owner.objects, CLAIM, &owner.settings(), 0)), Err(TieringError::Disputed)));
+    finish(owner.objects.bucket.delete_objects(vec![dispute_name(0)])).unwrap();
     assert_eq!(finish(sweep::run(&owner.objects, CLAIM, &owner.settings(), 0)).unwrap().deleted_objects, 1);
 }
 
