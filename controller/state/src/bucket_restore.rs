@@ -100,7 +100,7 @@ impl Restore<'_> {
     fn partition(&mut self, topic: &str, old: &PartitionImage) -> PartitionImage {
         if !old.has_leader() {
             self.changes.insert(format!(
-                "topic {topic}: a partition had no leader, so its last offsets may be assigned again and its transactions may be torn; reset the groups that are beyond its end"
+                "topic {topic}: a partition had no leader, so its last offsets may be assigned again and its transactions may be torn; reset the consumers that are beyond its end"
             ));
         }
 

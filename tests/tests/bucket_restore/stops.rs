@@ -1,10 +1,14 @@
 //! Snapshots that are written while brokers stop, or before all have started.
 
+use std::fs;
+
 use anyhow::Result;
+use millrace_tests::cluster::failover::lead;
+use millrace_tests::cluster::share_consumer::{ACCEPT, ShareConsumer};
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 
-use super::{Bucket, TIERED, TIMEOUT, append};
+use super::{Bucket, TIERED, TIMEOUT, append, succeed, wait_for_log};
 use crate::compaction::read_committed;
 use crate::tiering::fixture::set_on;
 
@@ -32,6 +36,8 @@ fn brokers_that_stop_in_turn_keep_all_end_offsets() -> Result<()> {
     bucket.wait_for_whole_snapshot(&mut old)?;
     old.stop(1)?;
     append(&mut old, "last")?;
+    fs::rename(bucket.path().join("claims"), bucket.scratch("claims"))?;
+    succeed(&old, &["backup", "take-over", "--yes"])?;
     bucket.wait_for_whole_snapshot(&mut old)?;
     old.stop(2)?;
 
@@ -40,6 +46,56 @@ fn brokers_that_stop_in_turn_keep_all_end_offsets() -> Result<()> {
         assert_eq!(append(&mut new, topic)?, end, "{topic}");
     }
     assert!(report["changes"].to_string().contains("topic local: a partition had no leader"), "{report}");
+    Ok(())
+}
+
+fn commit(cluster: &mut Cluster, group: &str, topic: &str, offset: i64) -> Result<()> {
+    cluster.wait("a commit", TIMEOUT, |cluster| {
+        let mut conn = cluster.connect_long_timeout(2)?;
+        Ok((conn.commit(group, topic, offset)? == 0).then_some(()))
+    })
+}
+
+#[test]
+fn a_crashed_leader_continues_after_the_offsets_that_groups_have_read() -> Result<()> {
+    const OFFSETS: &str = "__consumer_offsets";
+    let bucket = Bucket::new()?;
+    let plan = two_brokers(&bucket)
+        .set("min.insync.replicas", "1")
+        .set("offsets.topic.num.partitions", "1")
+        .set("offsets.topic.replication.factor", "2")
+        .set("share.coordinator.state.topic.num.partitions", "1")
+        .set("share.coordinator.state.topic.replication.factor", "2")
+        .set("share.coordinator.state.topic.min.isr", "1")
+        .set("group.share.assignment.interval.ms", "0");
+    let mut old = bucket.start(&plan)?;
+    old.wait("the coordinator", TIMEOUT, |cluster| Ok(cluster.connect(1)?.coordinator("g").ok()))?;
+    old.wait_in_sync(OFFSETS, TIMEOUT)?;
+    lead(&mut old, OFFSETS, 2)?;
+    old.connect(2)?.set_group_configs("workers", &[("share.auto.offset.reset", "earliest")])?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+
+    // No snapshot sees these topics with a leader.
+    fs::rename(bucket.path().join("claims"), bucket.scratch("claims"))?;
+    wait_for_log(&mut old, "failed to write a complete snapshot")?;
+    for (topic, configs) in [("local", &[][..]), ("tiered", &[TIERED])] {
+        create_on(&mut old, 2, topic, configs)?;
+        commit(&mut old, "g", topic, 1)?;
+        commit(&mut old, "wrong", topic, i64::MAX)?;
+    }
+    create_on(&mut old, 2, "jobs", &[TIERED])?;
+    let mut member = ShareConsumer::join(old.connect_long_timeout(2)?, ("workers", "a"), "jobs")?;
+    let acquired = member.fetch(&[], ACCEPT)?;
+    member.acknowledge(&acquired, ACCEPT)?;
+    old.kill9(2)?;
+
+    fs::rename(bucket.scratch("claims"), bucket.path().join("claims"))?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+    old.kill9(1)?;
+    let (mut new, _) = bucket.restore(&bucket.plan(1), &["--brokers=1"])?;
+    for topic in ["local", "tiered", "jobs"] {
+        assert_eq!(append(&mut new, topic)?, 1, "{topic}");
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_replica::Partition;
+use millrace_tiering::cut::{Ends, note_consumed};
 use millrace_wire::extensions::{CutPosition, TieringCutRequest};
 
 use super::participant::{run_blocking, wait_for_metadata};
@@ -41,6 +42,10 @@ pub async fn run_snapshot_step(
         if id == TieringCutRequest::TRANSACTION_ENDS {
             return Ok(broker.replicas.partitions().iter().filter_map(|it| transactions_end(it, &image)).collect());
         }
+        if id == TieringCutRequest::CONSUMED_ENDS {
+            return Ok(consumed_ends(broker, &image));
+        }
+
         let positions = broker.replicas.partitions().iter().filter_map(|it| position(it, &image)).collect();
 
         // Success confirms that the pause has lasted until now.
@@ -50,6 +55,18 @@ pub async fn run_snapshot_step(
         Ok(positions)
     })
     .await
+}
+
+fn consumed_ends(broker: &Broker, image: &Image) -> Vec<CutPosition> {
+    let mut ends = Ends::new();
+    broker.coordinators.groups.visit_offsets(|key, offset| note_consumed(&mut ends, key, offset));
+    broker.coordinators.share.visit_offsets(|key, offset| note_consumed(&mut ends, key, offset));
+
+    let positions = ends.into_iter().filter_map(|((topic, partition), end)| {
+        let topic = image.topic_name(&topic)?.to_owned();
+        Some(CutPosition { topic, partition, leader_epoch: -1, high_watermark: end })
+    });
+    positions.collect()
 }
 
 /// Blocks on disk, to load the state of a log whose upload is behind.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use millrace_coordinator::{Clock, CoordinatorLog, Runtime, group_partition};
-use millrace_metadata::Image;
+use millrace_metadata::{Image, TopicId};
 use tokio::sync::watch;
 
 use crate::config::GroupSettings;
@@ -120,6 +120,13 @@ impl GroupCoordinator {
         for partition in self.inner.runtime.partitions() {
             // A partition that is still loading does this when it has loaded.
             let _ = partition.run(|shard, _, out| shard.remove_orphaned_offsets(&mut out.records));
+        }
+    }
+
+    /// Visits the committed and pending offsets of the loaded groups.
+    pub fn visit_offsets(&self, mut visit: impl FnMut((TopicId, i32), i64)) {
+        for partition in self.inner.runtime.partitions() {
+            let _ = partition.run(|shard, _, _| shard.visit_offsets(&mut visit));
         }
     }
 

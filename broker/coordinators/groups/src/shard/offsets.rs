@@ -304,6 +304,17 @@ impl<W: Waiters> Shard<W> {
         }
     }
 
+    pub(crate) fn visit_offsets(&self, visit: &mut impl FnMut((TopicId, i32), i64)) {
+        let image = self.images.borrow().clone();
+        for entry in self.groups.values() {
+            for (topic, index, value) in entry.offsets.iter().chain(entry.pending.newest()) {
+                if let Some(id) = image.topic_id(topic).filter(|id| same_topic(value.topic_id, *id)) {
+                    visit((id, index), value.offset);
+                }
+            }
+        }
+    }
+
     /// Removes expired offsets, then groups without members and offsets.
     pub fn expire(&mut self, now: Now, out: &mut Effects<W>) {
         let retention_ms = self.settings.offsets_retention_ms;

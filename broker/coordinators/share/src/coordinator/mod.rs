@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use millrace_coordinator::{Clock, CoordinatorLog, Runtime, java_string_hash};
 use millrace_metadata::names::SHARE_GROUP_STATE;
-use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 use tokio::sync::watch;
 
 pub use shard::CoordinatorSettings;
@@ -101,6 +101,18 @@ impl ShareCoordinator {
             });
         }
         all
+    }
+
+    /// Visits each loaded share partition, with the offset after the last one that has a state.
+    pub fn visit_offsets(&self, mut visit: impl FnMut((TopicId, i32), i64)) {
+        for partition in self.0.runtime.get().into_iter().flat_map(Runtime::partitions) {
+            let _ = partition.run(|shard, _, _| {
+                for (key, entry) in &shard.entries {
+                    let end = entry.batches.spans().last().map_or(entry.summary.start_offset, |span| span.last + 1);
+                    visit((key.topic, key.partition), end);
+                }
+            });
+        }
     }
 
     /// See [`Runtime::shutdown`].

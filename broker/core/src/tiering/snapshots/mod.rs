@@ -15,7 +15,7 @@ use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::positions::{Coordinator, CutError, Positions, has_transactions};
-use self::write::{Written, write, write_cut};
+use self::write::{Written, write};
 use super::context::Context;
 
 /// How often a waiting cut looks for new heads in each upload interval.
@@ -115,7 +115,7 @@ impl Task {
 
         loop {
             if let Some((cut, time_ms)) = self.uploaded_cut(upload_deadline).await {
-                cx.run(async move |cx| write_cut(cx, &cut, time_ms).await).await?;
+                self.write_cut(cut, time_ms).await?;
             }
 
             let mut stored = cx.run(async |cx| snapshots::list(&*cx.objects().bucket).await).await?;
@@ -189,7 +189,7 @@ impl Task {
         }
 
         self.has_backlog = cut.awaited().is_some();
-        let written = cx.run(async move |cx| write_cut(cx, &cut, time_ms).await).await?;
+        let written = self.write_cut(cut, time_ms).await?;
         self.report(
             written,
             "a restored partition or one of __transaction_state has no leader, or its upload is behind",
@@ -222,14 +222,21 @@ impl Task {
         transaction_ends.as_ref().is_some_and(|ends| cut.awaits_transaction(ends))
     }
 
+    /// Writes what the cut has covered so far.
+    async fn write_cut(&self, cut: Cut, time_ms: i64) -> Result<Option<Written>, TieringError> {
+        let unreported = self.coordinator.unreported(cut.image(), cut.ends()).await;
+        self.cx.run(async move |cx| write(cx, cut.image(), unreported, cut.restorable(time_ms), time_ms).await).await
+    }
+
     /// `why` there is no whole snapshot.
     async fn write_partial(&mut self, why: &str) -> Result<(), TieringError> {
         tracing::debug!(why, "writing a partial snapshot");
         let Positions { image, ends, time_ms } = self.coordinator.latest().await;
+        let unreported = self.coordinator.unreported(&image, &ends).await;
 
         let written = self
             .cx
-            .run(async move |cx| write(cx, &image, &ends, cut::partial(&image, &ends, time_ms), time_ms).await)
+            .run(async move |cx| write(cx, &image, unreported, cut::partial(&image, &ends, time_ms), time_ms).await)
             .await?;
         self.report(written, why);
         Ok(())

@@ -14,7 +14,7 @@ use millrace_client::CallError;
 use millrace_log::PartitionKey;
 use millrace_metadata::names::{SCHEMAS, TRANSACTION_STATE, is_internal};
 use millrace_metadata::{Command, Image, NodeId, TopicId};
-use millrace_tiering::cut::{Ends, Spoiled};
+use millrace_tiering::cut::{self, Ends, Spoiled};
 use millrace_wire::extensions::{CutPosition, TieringCutRequest};
 use tokio::time::timeout;
 
@@ -79,6 +79,25 @@ impl Coordinator {
     pub async fn transaction_ends(&self, image: &Image) -> Ends {
         let request = TieringCutRequest { id: TieringCutRequest::TRANSACTION_ENDS, ..TieringCutRequest::default() };
         self.report(image, &live_brokers(image), request).await.0
+    }
+
+    /// The partitions without one of the `ends`, and how far groups have read each on the brokers that respond.
+    pub async fn unreported(&self, image: &Image, ends: &Ends) -> Ends {
+        let mut consumed: Ends = cut::unreported(image, ends).into_iter().map(|key| (key, 0)).collect();
+        if consumed.is_empty() {
+            return consumed;
+        }
+
+        let request = TieringCutRequest { id: TieringCutRequest::CONSUMED_ENDS, ..TieringCutRequest::default() };
+        let responses =
+            join_all(live_brokers(&self.broker.image()).iter().map(|node| self.call(*node, &request))).await;
+        for position in responses.into_iter().flatten().flatten() {
+            let key = image.topic_id(&position.topic).map(|topic| (topic, position.partition));
+            if let Some(key) = key.filter(|key| consumed.contains_key(key)) {
+                cut::note_consumed(&mut consumed, key, position.high_watermark);
+            }
+        }
+        consumed
     }
 
     /// Positions at which no marker or committed offset lacks its records.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millrace_controller::{check_metadata_size, encode_metadata};
 use millrace_metadata::Image;
 use millrace_security::encryption::MasterKeys;
-use millrace_tiering::cut::{self, Cut, Ends, Restorable};
+use millrace_tiering::cut::{self, Ends, Restorable};
 use millrace_tiering::restore_target::RestoreTarget;
 use millrace_tiering::snapshots::{self, Snapshot};
 use millrace_tiering::{TieringError, claim, lease};
@@ -21,16 +21,12 @@ pub struct Written {
     pub warnings: Vec<String>,
 }
 
-/// As [`write()`], for what the cut has covered so far.
-pub async fn write_cut(cx: &Context, cut: &Cut, time_ms: i64) -> Result<Option<Written>, TieringError> {
-    write(cx, cut.image(), cut.ends(), cut.restorable(time_ms), time_ms).await
-}
-
 /// Stores the snapshot of `image`, which was current at `time_ms`. `None` if that is no longer allowed. Blocks.
+/// `unreported` has a lower bound for the end of each partition whose leader did not report.
 pub async fn write(
     cx: &Context,
     image: &Image,
-    ends: &Ends,
+    unreported: Ends,
     mut restorable: Restorable,
     time_ms: i64,
 ) -> Result<Option<Written>, TieringError> {
@@ -49,13 +45,10 @@ pub async fn write(
     }
 
     // A restore must not assign their offsets again.
-    let unreported = cut::unreported(image, ends);
-    if !unreported.is_empty()
-        && let Some(previous) = newest_image(cx, id.incarnation).await?
-    {
-        for key in unreported {
-            restorable.keep_end(key, &previous, time_ms);
-        }
+    let previous = if unreported.is_empty() { None } else { newest_image(cx, id.incarnation).await? };
+    for (key, consumed) in unreported {
+        let kept = previous.as_ref().map_or(0, |previous| cut::restored_end(previous, key));
+        restorable.keep_end(key, kept.max(consumed), time_ms);
     }
 
     let (body, warnings) = encode(cx, &mut restorable, &id.to_string());
@@ -79,7 +72,11 @@ async fn newest_image(cx: &Context, incarnation: u32) -> Result<Option<Image>, T
     let key_file = cx.broker.config.current().aws.secret_keys.clone();
     let keys = key_file.and_then(|path| MasterKeys::load(&path).ok()).unwrap_or_default();
 
-    for id in snapshots::list(bucket).await?.into_iter().rev().filter(|id| id.incarnation == incarnation) {
+    // A restored cluster has the ends of its origin in its heads. One that took the bucket over has none.
+    let is_restored = claim::read(bucket, incarnation).await?.is_some_and(|claim| claim.snapshot.is_some());
+    let oldest = if is_restored { incarnation } else { 0 };
+
+    for id in snapshots::list(bucket).await?.into_iter().rev().filter(|id| id.incarnation >= oldest) {
         let snapshot = match snapshots::read(bucket, id).await {
             Err(TieringError::Missing(_) | TieringError::Damaged(_) | TieringError::Denied(_)) => continue,
             read => read?,

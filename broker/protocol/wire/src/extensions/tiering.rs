@@ -83,6 +83,8 @@ impl TieringCutRequest {
     pub const UPLOAD_NOW: i64 = -1;
     /// The `id` that asks where each log's last transaction ends. The high watermarks of release 0.3.0 are upper bounds.
     pub const TRANSACTION_ENDS: i64 = -2;
+    /// The `id` that asks how far the broker's groups have read each partition. Release 0.3.0 reports its high watermarks.
+    pub const CONSUMED_ENDS: i64 = -3;
 }
 
 structure! {

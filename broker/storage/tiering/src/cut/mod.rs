@@ -18,7 +18,7 @@ use millrace_metadata::Image;
 use millrace_metadata::names::TRANSACTION_STATE;
 
 use self::restorable::{Covering, keeps_restore_point, name, restorable};
-pub use self::restorable::{Ends, Restorable, partial, unreported};
+pub use self::restorable::{Ends, Restorable, note_consumed, partial, restored_end, unreported};
 
 /// For this long, a restored cluster writes no whole snapshot that lacks records of its origin.
 const RESTORE_MS: i64 = 300_000;

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use millrace_log::PartitionKey;
 use millrace_metadata::names::{TRANSACTION_STATE, is_internal};
 use millrace_metadata::tiering::{Location, RemoteHead, RestorePoint};
-use millrace_metadata::{Image, Record, TopicImage};
+use millrace_metadata::{DirId, Image, Record, TopicImage};
 
 /// The version of a head that only the restore creates.
 pub(super) const FIRST_VERSION: u64 = 1;
+/// A client can commit any offset, but no log is this long.
+const MAX_CONSUMED_END: i64 = 1 << 53;
 
 /// High watermarks that were read after an image. A partition whose leader did not report has none.
 pub type Ends = BTreeMap<PartitionKey, i64>;
@@ -85,7 +87,11 @@ pub(super) fn keeps_restore_point(image: &Image, key: PartitionKey, end: Option<
     let Some(partition) = image.partition_by_id(key) else { return false };
 
     // The coordinators must still know the transactions that are open in it. They do until a replica takes the markers.
-    let has_started = end.is_some() || partition.replicas.iter().any(|node| image.broker(*node).is_some());
+    // One whose broker was removed has left the ISR, or has a directory.
+    let has_started = end.is_some()
+        || partition.isr.is_empty()
+        || partition.dirs.iter().any(|dir| *dir != DirId::UNASSIGNED)
+        || partition.replicas.iter().any(|node| image.broker(*node).is_some());
     let may_hang = image.topic(TRANSACTION_STATE).is_some() && (has_started || is_partial);
     end <= Some(restore.end) && !may_hang
 }
@@ -108,10 +114,16 @@ pub fn unreported(image: &Image, ends: &Ends) -> Vec<PartitionKey> {
     keys.filter(|key| !ends.contains_key(key)).collect()
 }
 
+/// Raises the end of a partition to an offset that a group has reached.
+pub fn note_consumed(ends: &mut Ends, key: PartitionKey, offset: i64) {
+    if offset <= MAX_CONSUMED_END {
+        ends.entry(key).and_modify(|end| *end = offset.max(*end)).or_insert(offset);
+    }
+}
+
 impl Restorable {
-    /// Lets a partition continue no earlier than in the metadata of a `previous` snapshot. `now_ms` is wall-clock time.
-    pub fn keep_end(&mut self, key: PartitionKey, previous: &Image, now_ms: i64) {
-        let end = restored_end(previous, key);
+    /// Lets a partition continue no earlier than at `end`. `now_ms` is wall-clock time.
+    pub fn keep_end(&mut self, key: PartitionKey, end: i64, now_ms: i64) {
         if end <= restored_end(&self.image, key) {
             return;
         }
@@ -127,7 +139,8 @@ impl Restorable {
     }
 }
 
-pub(super) fn restored_end(image: &Image, key: PartitionKey) -> i64 {
+/// Where a partition continues after a restore of `image`.
+pub fn restored_end(image: &Image, key: PartitionKey) -> i64 {
     image.tiering().head(key).map_or(0, |head| head.restore.map_or(head.end, |restore| restore.end))
 }
 

@@ -4,7 +4,7 @@ use millrace_metadata::partition::PartitionDelta;
 use millrace_metadata::tiering::{BucketClaim, Generation, Location, REMOTE_STORAGE_ENABLE, RemoteHead, RestorePoint};
 use millrace_metadata::{ConfigResource, DirId, NO_NODE, PartitionImage, Record, TopicId};
 
-use super::restorable::{FIRST_VERSION, restored_end};
+use super::restorable::FIRST_VERSION;
 use super::*;
 
 const TIERED: PartitionKey = (TopicId([1; 16]), 0);
@@ -134,11 +134,25 @@ fn a_whole_snapshot_keeps_the_records_of_an_unfinished_restore() {
 }
 
 #[test]
+fn a_restore_point_leaves_no_transaction_open_after_its_leader_was_removed() {
+    let restore = Some(RestorePoint { root: root(25), end: 20 });
+    let restored = with_head(image(), TIERED, RemoteHead { restore, ..head(0, 10) });
+    assert!(keeps_restore_point(&restored, TIERED, None, false));
+
+    for delta in [
+        PartitionDelta { isr: Some(Default::default()), ..PartitionDelta::default() },
+        PartitionDelta { dirs: Some(vec![DirId([9; 16])].into()), ..PartitionDelta::default() },
+    ] {
+        assert!(!keeps_restore_point(&changed(restored.clone(), TIERED, delta), TIERED, None, false));
+    }
+}
+
+#[test]
 fn an_unreported_partition_keeps_its_previous_end() {
     let previous = cut().restorable(0).image;
     let mut next = partial(&image(), &Ends::new(), 0);
     for key in unreported(&image(), &Ends::new()) {
-        next.keep_end(key, &previous, 0);
+        next.keep_end(key, restored_end(&previous, key), 0);
     }
 
     assert_eq!([TIERED, LOCAL, STATE].map(|key| restored_end(&next.image, key)), [20, 30, 0]);
