@@ -101,6 +101,8 @@ fn a_crashed_leader_continues_after_the_offsets_that_groups_have_read() -> Resul
 
 /// A loaded machine can miss the time limits of a stop.
 mod full {
+    use millrace_tests::raw::{ProducePart, sample_batch};
+
     use super::*;
 
     fn uploading_at_stop(bucket: &Bucket) -> Plan {
@@ -122,6 +124,30 @@ mod full {
         let (mut second, _) = bucket.restore(&bucket.plan(1), &["--brokers=1"])?;
         assert_eq!(append(&mut second, "orders")?, 1);
         assert_eq!(read_committed(&second, "orders", 0)?.len(), 2);
+        Ok(())
+    }
+
+    #[test]
+    fn the_last_snapshot_has_all_records_of_a_producer_that_keeps_running() -> Result<()> {
+        for acks in [-1, 1] {
+            let bucket = Bucket::new()?;
+            let mut old = bucket.start(&bucket.plan(1))?;
+            old.create_topic("orders", 1, 1, &[TIERED])?;
+            append(&mut old, "orders")?;
+
+            let mut conn = old.connect_long_timeout(1)?;
+            let producer = std::thread::spawn(move || {
+                let part = ProducePart { topic: "orders", partition: 0, batch: &sample_batch(100, 100) };
+                let responses = (0..1_000_000).map_while(|_| conn.produce(&part, acks).ok());
+                responses.take_while(|written| written.error == 0).count()
+            });
+            old.stop(1)?;
+            let acknowledged = 1 + producer.join().unwrap();
+
+            let (mut new, _) = bucket.restore(&bucket.plan(1), &[])?;
+            append(&mut new, "orders")?;
+            assert_eq!(read_committed(&new, "orders", 0)?.len(), acknowledged + 1);
+        }
         Ok(())
     }
 

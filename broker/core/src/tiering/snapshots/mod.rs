@@ -7,8 +7,10 @@ mod credentials;
 mod positions;
 mod write;
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::join_all;
 use millrace_metadata::Image;
 use millrace_tiering::cut::{self, Cut, Ends};
 use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
@@ -31,6 +33,8 @@ const STOP_POLL: Duration = Duration::from_millis(20);
 const POLLS_PER_UPLOAD: u32 = 25;
 /// After this long, the last snapshot leaves out the uploads that are behind.
 const STOP_UPLOAD_WAIT: Duration = Duration::from_secs(4);
+/// Below min ISR, the last writes are never committed.
+const STOP_COMMIT_WAIT: Duration = Duration::from_secs(1);
 
 pub async fn run(cx: Context) {
     let mut task = Task::new(cx);
@@ -52,17 +56,31 @@ pub async fn run(cx: Context) {
 
 /// Has all brokers upload at once, and writes a whole snapshot.
 pub async fn write_last(cx: Context) {
-    let stop_ms = cx.now_ms();
     let mut task = Task::new(cx);
 
-    let why = match timeout(STOP_TIMEOUT, task.last_snapshot(stop_ms)).await {
-        Ok(Ok(())) => return tracing::info!("the bucket has a snapshot from this stop"),
+    let why = match timeout(STOP_TIMEOUT, task.last_snapshot()).await {
+        Ok(Ok(())) => {
+            return tracing::info!(
+                "the bucket has a snapshot from this stop; it lacks the writes that were accepted afterwards"
+            );
+        }
         Ok(Err(error)) => error.to_string(),
         Err(_) => {
             "a broker or the controller is down, a transaction is open, or an upload is behind or fails".to_owned()
         }
     };
     tracing::info!(why, "stopping without a last snapshot in the bucket");
+}
+
+/// Refuses the writes that no snapshot would have, and waits until the earlier ones are committed.
+async fn end_writes(cx: &Context) {
+    cx.tiering.is_stopping.store(true, Ordering::Relaxed);
+    // For the requests that have just passed that check.
+    sleep(STOP_POLL).await;
+
+    let leaders = cx.broker.replicas.partitions().into_iter().filter(|partition| partition.is_leader());
+    let commits = leaders.map(|partition| partition.committed(partition.log_end_offset() - 1, STOP_COMMIT_WAIT));
+    join_all(commits).await;
 }
 
 struct Task {
@@ -106,11 +124,14 @@ impl Task {
     }
 
     /// Brokers that stop together disturb each other's cuts, so a snapshot of any of them counts.
-    async fn last_snapshot(&mut self, stop_ms: i64) -> Result<(), TieringError> {
+    async fn last_snapshot(&mut self) -> Result<(), TieringError> {
         let upload_deadline = Instant::now() + STOP_UPLOAD_WAIT;
         let cx = self.cx.clone();
         let claim = cx.claim().ok_or(TieringError::Unclaimed)?;
         cx.run(async move |cx| claim::verify(&*cx.objects().bucket, claim).await).await?;
+
+        end_writes(&cx).await;
+        let stop_ms = cx.now_ms();
         let index = cx.image().index;
 
         loop {
