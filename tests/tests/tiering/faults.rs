@@ -300,6 +300,20 @@ mod full {
     use super::*;
 
     #[test]
+    fn a_key_in_the_settings_keeps_the_variable_for_a_server_without_bulk_deletion() -> Result<()> {
+        let (bucket, mut cluster) = start_with_s3(single_node().env("AWS_DISABLE_BULK_DELETE", "true"))?;
+        bucket.proxy.set_rule(|request| if is_deletion(request) { HttpFault::Denied } else { HttpFault::None });
+        cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+        write(&cluster, TOPIC, 0..100)?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+        delete_records(&cluster, TOPIC, 100)?;
+        cluster.wait("the erasure", TIMEOUT, |_| {
+            Ok((bucket.server.stored_bytes(BUCKET, "cluster/data")? == 0).then_some(()))
+        })
+    }
+
+    #[test]
     fn random_crashes_with_an_unreliable_bucket() -> Result<()> {
         let (bucket, mut cluster) = start_with_s3(Plan::combined(Peer::Millrace, 3))?;
         cluster.create_topic(TOPIC, 1, 3, &EVICTED)?;

@@ -1,5 +1,8 @@
 //! Uploads, snapshots and erasure continue with a slow link, a wrong clock or one broker's wrong bucket.
 
+use std::fs;
+use std::time::UNIX_EPOCH;
+
 use anyhow::Result;
 use millrace_tests::cluster::Plan;
 use millrace_tests::cluster::failover::lead;
@@ -88,4 +91,40 @@ fn a_broker_that_cannot_upload_does_not_hold_back_the_restore_point() -> Result<
         let report = serde_json::from_str::<Value>(&confirm(cluster, &restore)?)?["bucket"].take();
         Ok((report["partial"] == false && report["incomplete_partitions"] == json!(["stuck-0"])).then_some(()))
     })
+}
+
+#[test]
+fn a_sweep_keeps_the_files_of_other_programs() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node())?;
+    let paths = ["data/reports/issue #12.txt", "snapshots/db#2.img", "data/log#3"].map(|name| bucket.path().join(name));
+    for path in &paths {
+        fs::create_dir_all(path.parent().unwrap())?;
+        fs::File::create(path)?.set_modified(UNIX_EPOCH)?;
+    }
+
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    write(&cluster, TOPIC, 0..1)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    delete_records(&cluster, TOPIC, 1)?;
+    wait_erased(&mut cluster, &bucket, &label(0))?;
+    assert!(paths.iter().all(|path| path.exists()));
+    Ok(())
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn a_backlog_that_takes_several_generations_is_uploaded() -> Result<()> {
+        let settings =
+            [("remote.log.manager.copy.max.bytes.per.second", "3000000"), ("remote.log.erasure.deadline.ms", "64000")];
+        let (_bucket, mut cluster) = start_with(Plan::split(Peer::Millrace, 2, 1), &settings)?;
+        cluster.create_topic(TOPIC, 1, 2, &[])?;
+        lead(&mut cluster, TOPIC, 2)?;
+        write(&cluster, TOPIC, 0..50_000)?;
+
+        configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.ms=1"])?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+        check(&cluster, TOPIC, 0..50_000)
+    }
 }
