@@ -104,6 +104,7 @@ mod full {
     use millrace_tests::raw::{ProducePart, sample_batch};
 
     use super::*;
+    use crate::bucket_restore::{LATEST, offset};
 
     fn uploading_at_stop(bucket: &Bucket) -> Plan {
         two_brokers(bucket).set("remote.log.manager.task.interval.ms", "3600000")
@@ -141,6 +142,7 @@ mod full {
                 let responses = (0..1_000_000).map_while(|_| conn.produce(&part, acks).ok());
                 responses.take_while(|written| written.error == 0).count()
             });
+            old.wait("the producer", TIMEOUT, |cluster| Ok((offset(cluster, "orders", LATEST)? > 1).then_some(())))?;
             old.stop(1)?;
             let acknowledged = 1 + producer.join().unwrap();
 

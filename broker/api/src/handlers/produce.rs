@@ -221,11 +221,6 @@ impl Appender<'_> {
             Some(_) => Some(state.leader_epoch),
         };
 
-        // The last snapshot waits for open transactions, so they must be able to end.
-        if !self.is_transactional && self.cx.broker.tiering.as_ref().is_some_and(|it| it.refuses_writes(state)) {
-            return ErrorCode::NotLeaderOrFollower.into();
-        }
-
         let partition = match self.cx.partition(topic, part.index) {
             Ok(partition) => partition,
             Err(error) => return error.into(),

@@ -374,12 +374,19 @@ impl Partition {
         records: impl Into<Incoming>,
         cx: AppendCx,
     ) -> Result<Accepted, AppendError> {
+        let records = records.into();
+
         // The lock keeps leadership fixed from the check until the wait is registered.
         let state = self.state.read();
         if !self.is_leader() || since.is_some_and(|since| since != self.led_since.load(Ordering::Acquire)) {
             return Err(AppendError::NotLeader);
         }
         if cx.leader_epoch.is_some_and(|epoch| epoch != state.leader_epoch) || self.progress.is_resigning() {
+            return Err(AppendError::NotLeader);
+        }
+        // A stopping broker's last snapshot would lack the batch. It waits for transactions, so they must be able to end.
+        let is_closing = state.isr.len() == 1 && self.shared().pending.is_stopping.load(Ordering::Relaxed);
+        if is_closing && cx.origin == Origin::Client && !is_transactional(&records) {
             return Err(AppendError::NotLeader);
         }
         if state.writer != Writer::Clients {
@@ -416,6 +423,12 @@ impl Partition {
 
         let wait = self.progress.accepted(appended.last_offset + 1, appended.bytes as u64, level);
         Ok(Accepted { appended, ack: Acknowledgement { wait } })
+    }
+
+    /// The log end offset, once the appends that have begun are done.
+    pub(crate) fn end_after_appends(&self) -> i64 {
+        let _no_append = self.state.write();
+        self.log_end_offset()
     }
 
     /// Validates a batch that was returned in [`millrace_log::AppendError::NeedsBlockingValidation`], for a second call of
@@ -566,4 +579,10 @@ mod tests {
         assert!(size_of::<PartitionLog>() + COUNTERS <= 80, "{}", size_of::<PartitionLog>());
         assert!(size_of::<LogObserver>() + COUNTERS <= 48, "{}", size_of::<LogObserver>());
     }
+}
+
+fn is_transactional(records: &Incoming) -> bool {
+    let (Incoming::Raw(bytes) | Incoming::Checked(bytes, _) | Incoming::Guarded(bytes, ..) | Incoming::At(bytes, ..)) =
+        records;
+    millrace_records::BatchView::new(bytes).is_some_and(|batch| batch.is_transactional())
 }

@@ -1,6 +1,7 @@
 //! What tiered replicas wait for: the bucket, or the controller.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 
 use millrace_log::{PartitionKey, RemoteState};
 use millrace_metadata::config::Retention;
@@ -68,6 +69,8 @@ pub(crate) struct PendingWork {
     pub last_retentions: Mutex<BTreeMap<PartitionKey, LastRetention>>,
     /// Held during an eviction, which may have begun before tiering was turned off.
     pub evicting: Mutex<()>,
+    /// The last snapshot of a clean stop has begun.
+    pub is_stopping: AtomicBool,
 }
 
 impl PendingWork {

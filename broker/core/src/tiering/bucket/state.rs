@@ -1,10 +1,9 @@
 //! A broker's connection to the bucket.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64};
 
 use millrace_config::{BucketConfig, LiveConfig};
-use millrace_metadata::PartitionImage;
 use millrace_replica::ReplicaManager;
 use millrace_tiering::bucket::{self, BucketError};
 use millrace_tiering::read::Reader;
@@ -35,8 +34,6 @@ pub struct Tiering {
     pub(crate) background: Background,
     /// Starts the next round at once.
     pub(crate) upload_requested: Notify,
-    /// The last snapshot of a clean stop has begun.
-    pub(crate) is_stopping: AtomicBool,
     config: Arc<LiveConfig>,
 }
 
@@ -82,14 +79,8 @@ impl Tiering {
             objects,
             background,
             upload_requested: Notify::new(),
-            is_stopping: AtomicBool::new(false),
             config: config.clone(),
         })
-    }
-
-    /// Whether no snapshot would have a further write, because the partition goes offline with this stopping broker.
-    pub fn refuses_writes(&self, partition: &PartitionImage) -> bool {
-        self.is_stopping.load(Ordering::Relaxed) && partition.isr.len() == 1
     }
 
     pub fn settings(&self) -> Settings {

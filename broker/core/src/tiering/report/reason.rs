@@ -124,9 +124,7 @@ impl Conditions<'_> {
             return Reason::BucketDamaged;
         }
         if log.remote_head().is_some_and(|head| start < head.end) {
-            let is_unreadable =
-                self.failures.has(Activity::Eviction) || self.failures.has(Activity::Read(partition.key()));
-            return if is_unreadable { Reason::BucketDamaged } else { Reason::NextEviction };
+            return if self.failures.has(Activity::Eviction) { Reason::BucketDamaged } else { Reason::NextEviction };
         }
 
         if self.failures.has(Activity::Upload(partition.key())) {

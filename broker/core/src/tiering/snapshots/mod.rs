@@ -7,7 +7,6 @@ mod credentials;
 mod positions;
 mod write;
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -74,13 +73,8 @@ pub async fn write_last(cx: Context) {
 
 /// Refuses the writes that no snapshot would have, and waits until the earlier ones are committed.
 async fn end_writes(cx: &Context) {
-    cx.tiering.is_stopping.store(true, Ordering::Relaxed);
-    // For the requests that have just passed that check.
-    sleep(STOP_POLL).await;
-
-    let leaders = cx.broker.replicas.partitions().into_iter().filter(|partition| partition.is_leader());
-    let commits = leaders.map(|partition| partition.committed(partition.log_end_offset() - 1, STOP_COMMIT_WAIT));
-    join_all(commits).await;
+    let leaders = cx.run(async |cx| cx.broker.replicas.end_writes()).await;
+    join_all(leaders.iter().map(|(partition, end)| partition.committed(end - 1, STOP_COMMIT_WAIT))).await;
 }
 
 struct Task {

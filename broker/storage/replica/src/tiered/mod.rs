@@ -3,6 +3,7 @@
 mod local_starts;
 mod rebuild;
 mod retention;
+mod stop;
 
 pub use rebuild::{Rebuild, RebuiltLog};
 pub use retention::Eviction;
