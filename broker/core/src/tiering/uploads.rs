@@ -48,7 +48,7 @@ pub async fn run(cx: Context) {
             state.ownership.allows_eviction() && (result.is_ok() || !cx.tiering.status.has_unreported_damage());
         if !may_evict {
             cx.broker.replicas.suspend_eviction();
-            evictor = Evictor::default();
+            evictor.forget_probes();
         } else if let Some(eviction) = eviction(&result) {
             evictor = cx.run(async move |cx| evict(cx, evictor, eviction).await).await;
         }

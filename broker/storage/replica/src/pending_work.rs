@@ -41,6 +41,8 @@ pub(crate) struct UploadState {
     pub evicted_ms: Option<i64>,
     /// Manifests that the bucket has lost. While one is committed, the disks may have the only copy of its records.
     pub lost_manifests: BTreeMap<PartitionKey, Location>,
+    /// The first offset of an object that this broker has failed to read before an eviction.
+    pub unreadable: BTreeMap<PartitionKey, i64>,
     /// This cluster uploads nothing until an operator lets it take the bucket over.
     pub has_ended: bool,
 }
@@ -82,6 +84,7 @@ impl PendingWork {
     }
 
     pub fn forget(&self, key: &PartitionKey) {
+        self.uploads.lock().unreadable.remove(key);
         self.rebuilds.lock().remove(key);
         self.seeds.lock().remove(key);
         self.starts.lock().remove(key);

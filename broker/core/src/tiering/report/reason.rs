@@ -124,7 +124,8 @@ impl Conditions<'_> {
             return Reason::BucketDamaged;
         }
         if log.remote_head().is_some_and(|head| start < head.end) {
-            return if self.failures.has(Activity::Eviction) { Reason::BucketDamaged } else { Reason::NextEviction };
+            let is_unreadable = self.failures.has(Activity::Eviction) || partition.readable_end() <= start;
+            return if is_unreadable { Reason::BucketDamaged } else { Reason::NextEviction };
         }
 
         if self.failures.has(Activity::Upload(partition.key())) {

@@ -117,7 +117,8 @@ impl Partition {
     fn retained_offset(&self, offset: i64, now_ms: i64) -> Result<i64, StoreError> {
         let last = self.shared().pending.last_retentions.lock().get(&self.key()).copied();
         let Some((retention, time_ms)) = last.map(|last| last.at(now_ms)) else { return Ok(offset) };
-        let retained = self.log().retained_from(offset..self.intact_end(), retention, time_ms)?;
+        let retained =
+            self.log().retained_from(offset..self.intact_end().min(self.readable_end()), retention, time_ms)?;
 
         let config = self.log().config();
         if config.remote.local_retention == RemoteConfig::default().local_retention {

@@ -48,6 +48,15 @@ impl ReplicaManager {
         self.shared().pending.uploads.lock().lost_manifests.insert(key, root);
     }
 
+    /// Keeps a replica's records from `offset` on, also on a full disk and when tiering is turned off. `None` undoes that.
+    pub fn set_unreadable(&self, key: PartitionKey, offset: Option<i64>) {
+        let unreadable = &mut self.shared().pending.uploads.lock().unreadable;
+        match offset {
+            Some(offset) => unreadable.insert(key, offset),
+            None => unreadable.remove(&key),
+        };
+    }
+
     pub fn has_lost_manifest(&self, partition: &Partition) -> bool {
         let lost = self.shared().pending.uploads.lock().lost_manifests.get(&partition.key()).copied();
         lost.is_some() && lost == partition.log().remote_head().and_then(|head| head.root)
@@ -152,6 +161,11 @@ impl Partition {
         remote.is_enabled && !remote.is_copy_disabled && !is_service_state(self.topic()) && self.failure().is_none()
     }
 
+    /// The offset of [`ReplicaManager::set_unreadable`], or else [`i64::MAX`].
+    pub fn readable_end(&self) -> i64 {
+        self.shared().pending.uploads.lock().unreadable.get(&self.key()).copied().unwrap_or(i64::MAX)
+    }
+
     /// The offset below which this replica may evict.
     fn evictable_end(&self) -> i64 {
         self.intact_end().min(self.high_watermark())
@@ -170,7 +184,7 @@ impl Partition {
 
     /// Returns whether the log is shorter.
     fn evict(&self, retention: Retention, limit: i64, now_ms: i64) -> bool {
-        let due = self.or_warn(self.due_offsets(retention, limit, now_ms));
+        let due = self.or_warn(self.due_offsets(retention, limit.min(self.readable_end()), now_ms));
         let Some(due) = due.filter(|due| !due.is_empty()) else { return false };
 
         self.store_evicted_timestamp(due.end);
@@ -197,8 +211,8 @@ impl Partition {
     /// Evicts the records up to `last_offset` if the bucket has them all, and returns whether it does. Blocks on disk.
     pub(crate) fn evict_damaged(&self, last_offset: i64) -> bool {
         let is_rolled_back = self.shared().image().tiering().claim().is_some_and(|claim| claim.is_rolled_back);
-        if is_rolled_back || last_offset >= self.evictable_end() || !self.shared().pending.uploads.lock().owns_bucket()
-        {
+        let end = self.evictable_end().min(self.readable_end());
+        if is_rolled_back || last_offset >= end || !self.shared().pending.uploads.lock().owns_bucket() {
             return false;
         }
 

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_log::PartitionKey;
 use millrace_replica::{Eviction, ReplicaManager};
 
-use self::probe::{Found, Probe, Prober};
+use self::probe::{Probe, Prober};
+use crate::error::TieringError;
 use crate::host::Host;
 use crate::status::{Activity, Status};
 
@@ -34,14 +35,14 @@ impl Evictor {
         });
         self.failed.retain(|key| image.tiering().head(*key).is_some());
 
-        let prober = Prober::new(host.objects());
         let mut probes = self.due_probes(replicas, started_ms);
         while !probes.is_empty() {
-            for step in std::mem::take(&mut probes).chunks(PARTITIONS_PER_STEP) {
-                for (probe, found) in step.iter().zip(prober.run(step).await) {
-                    probes.extend(self.advance(probe, found, status, host.now_ms()));
-                }
-            }
+            probes.sort_by_key(|probe| probe.root);
+            // Those that keep failing must not use up the failed requests of the others.
+            let (failed, healthy): (Vec<_>, Vec<_>) =
+                probes.into_iter().partition(|probe| self.failed.contains(&probe.key));
+            probes = self.pass(host, replicas, status, &healthy).await;
+            probes.extend(self.pass(host, replicas, status, &failed).await);
 
             // The next round of uploads waits for this.
             if settings.has_elapsed(settings.upload_interval_ms / 2, started_ms, host.now_ms()) {
@@ -51,11 +52,15 @@ impl Evictor {
         replicas.evict_below(Eviction::Regular, |key| self.probed_end(key), host.now_ms())
     }
 
+    /// Call it while the cluster may not own the bucket.
+    pub fn forget_probes(&mut self) {
+        self.probed_ends.clear();
+    }
+
     fn probed_end(&self, key: PartitionKey) -> i64 {
         self.probed_ends.get(&key).copied().unwrap_or(0)
     }
 
-    /// Sorted by their roots.
     fn due_probes(&self, replicas: &ReplicaManager, now_ms: i64) -> Vec<Probe> {
         let mut probes = Vec::new();
         for (partition, due) in replicas.due_evictions(now_ms) {
@@ -67,26 +72,57 @@ impl Evictor {
                 probes.push(Probe { key, root, offsets });
             }
         }
-
-        probes.sort_by_key(|probe| probe.root);
         probes
     }
 
-    /// Returns the rest of `probe`, if it can continue.
-    fn advance(&mut self, probe: &Probe, found: Found, status: &Status, now_ms: i64) -> Option<Probe> {
-        let activity = Activity::Read(probe.key);
-        self.probed_ends.insert(probe.key, found.end);
+    /// Advances each probe, and returns the rest of those that can continue.
+    async fn pass(
+        &mut self,
+        host: &impl Host,
+        replicas: &ReplicaManager,
+        status: &Status,
+        probes: &[Probe],
+    ) -> Vec<Probe> {
+        let prober = Prober::new(host.objects());
+        let mut unfinished = Vec::new();
 
-        if let Some(error) = found.error {
-            self.failed.insert(probe.key);
-            status.record::<()>(activity, &Err(error), now_ms);
-            return None;
+        for step in probes.chunks(PARTITIONS_PER_STEP) {
+            for (probe, found) in step.iter().zip(prober.run(step).await) {
+                self.probed_ends.insert(probe.key, found.end);
+                if found.error.is_none() && found.end < probe.offsets.end {
+                    unfinished.push(Probe { offsets: found.end..probe.offsets.end, ..*probe });
+                }
+                self.record(probe.key, found.error, replicas, status, host.now_ms());
+            }
         }
-        if self.failed.remove(&probe.key) {
-            status.clear(activity);
-        }
+        unfinished
+    }
 
-        let offsets = found.end..probe.offsets.end;
-        (!offsets.is_empty()).then_some(Probe { offsets, ..*probe })
+    fn record(
+        &mut self,
+        key: PartitionKey,
+        error: Option<TieringError>,
+        replicas: &ReplicaManager,
+        status: &Status,
+        now_ms: i64,
+    ) {
+        match error {
+            None => {
+                replicas.set_unreadable(key, None);
+                if self.failed.remove(&key) {
+                    status.clear(Activity::Read(key));
+                }
+            }
+            // It was not tried.
+            Some(TieringError::Interrupted) => {}
+            Some(error) => {
+                // A nearly full disk evicts during an outage.
+                if !matches!(error, TieringError::Bucket(_)) {
+                    replicas.set_unreadable(key, Some(self.probed_end(key)));
+                }
+                self.failed.insert(key);
+                status.fail(Activity::Read(key), &error, now_ms);
+            }
+        }
     }
 }

@@ -33,11 +33,11 @@ pub struct Found {
     pub end: i64,
     /// Why the next ones cannot be read.
     pub error: Option<TieringError>,
-    /// The chunks and shared blocks below `end`.
+    /// The chunks and shared blocks to read.
     entries: Vec<Entry>,
 }
 
-/// The reads of one eviction.
+/// The reads of one pass over some partitions.
 pub struct Prober<'a> {
     objects: &'a Objects,
     failed_requests: Cell<usize>,
@@ -54,16 +54,28 @@ impl Prober<'_> {
         let roots = stream::iter(spans).map(|span| self.read_roots(span)).buffered(CONCURRENT_READS).concat().await;
 
         let walks = stream::iter(probes.iter().zip(roots)).map(|(probe, root)| self.list_entries(probe, root));
-        let mut results: Vec<Found> = walks.buffered(CONCURRENT_READS).collect().await;
+        let results: Vec<Found> = walks.buffered(CONCURRENT_READS).collect().await;
 
         let unreadable = self.unreadable_objects(&results).await;
-        for found in &mut results {
-            if let Some(entry) = found.entries.iter().find(|entry| unreadable.contains_key(&entry.location.object)) {
-                found.end = entry.start;
-                found.error = unreadable.get(&entry.location.object).cloned();
+        stream::iter(results)
+            .map(|found| self.end_before(found, &unreadable))
+            .buffered(CONCURRENT_READS)
+            .collect()
+            .await
+    }
+
+    async fn end_before(&self, found: Found, unreadable: &BTreeMap<ObjectId, TieringError>) -> Found {
+        for entry in &found.entries {
+            let error = match unreadable.get(&entry.location.object) {
+                // That may have been the block of another partition.
+                Some(TieringError::Damaged(_)) => self.read(entry.location, Some).await.err(),
+                error => error.cloned(),
+            };
+            if error.is_some() {
+                return Found { end: entry.start, error, ..found };
             }
         }
-        results
+        found
     }
 
     async fn read_roots(&self, span: &[Probe]) -> Vec<Result<Page, TieringError>> {
