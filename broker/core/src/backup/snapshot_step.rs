@@ -13,6 +13,8 @@ use crate::Broker;
 
 /// The longest pause of commits for such a cut.
 pub const SNAPSHOT_PAUSE_MS_MAX: i32 = 1_000;
+/// The groups that are still loading afterwards count in a later snapshot.
+const COORDINATOR_WAIT: Duration = Duration::from_secs(3);
 
 /// Pauses commits, or reports the partitions that this broker leads and ends the pause.
 pub async fn run_snapshot_step(
@@ -37,6 +39,12 @@ pub async fn run_snapshot_step(
     }
 
     wait_for_metadata(broker, metadata_index.cast_unsigned()).await?;
+    if id == TieringCutRequest::CONSUMED_ENDS {
+        // The crash that has left a partition without a leader may also have moved the coordinators.
+        let loaded = futures::future::join(broker.coordinators.groups.loaded(), broker.coordinators.share.loaded());
+        _ = tokio::time::timeout(COORDINATOR_WAIT, loaded).await;
+    }
+
     run_blocking(broker, move |broker| {
         let image = broker.image();
         if id == TieringCutRequest::TRANSACTION_ENDS {

@@ -103,6 +103,13 @@ impl ShareCoordinator {
         all
     }
 
+    /// See [`Runtime::loaded`].
+    pub async fn loaded(&self) {
+        if let Some(runtime) = self.0.runtime.get() {
+            runtime.loaded().await;
+        }
+    }
+
     /// Visits each loaded share partition, with the offset after the last one that has a state.
     pub fn visit_offsets(&self, mut visit: impl FnMut((TopicId, i32), i64)) {
         for partition in self.0.runtime.get().into_iter().flat_map(Runtime::partitions) {

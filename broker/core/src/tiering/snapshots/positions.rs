@@ -88,7 +88,11 @@ impl Coordinator {
             return consumed;
         }
 
-        let request = TieringCutRequest { id: TieringCutRequest::CONSUMED_ENDS, ..TieringCutRequest::default() };
+        let request = TieringCutRequest {
+            id: TieringCutRequest::CONSUMED_ENDS,
+            metadata_index: image.index.cast_signed(),
+            ..TieringCutRequest::default()
+        };
         let responses =
             join_all(live_brokers(&self.broker.image()).iter().map(|node| self.call(*node, &request))).await;
         for position in responses.into_iter().flatten().flatten() {

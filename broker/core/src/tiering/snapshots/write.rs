@@ -15,6 +15,9 @@ use super::credentials::without_credentials;
 use crate::backup::SnapshotBody;
 use crate::tiering::context::Context;
 
+/// A committed offset that is further beyond a partition's last known end is a client's mistake.
+const MAX_UNSEEN_RECORDS: i64 = 1 << 32;
+
 pub struct Written {
     pub is_partial: bool,
     /// Why a restore would lack something.
@@ -48,7 +51,10 @@ pub async fn write(
     let previous = if unreported.is_empty() { None } else { newest_image(cx, id.incarnation).await? };
     for (key, consumed) in unreported {
         let kept = previous.as_ref().map_or(0, |previous| cut::restored_end(previous, key));
-        restorable.keep_end(key, kept.max(consumed), time_ms);
+        restorable.keep_end(key, kept, time_ms);
+        if consumed - cut::restored_end(&restorable.image, key) <= MAX_UNSEEN_RECORDS {
+            restorable.keep_end(key, consumed, time_ms);
+        }
     }
 
     let (body, warnings) = encode(cx, &mut restorable, &id.to_string());
