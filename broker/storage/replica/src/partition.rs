@@ -566,6 +566,12 @@ impl std::fmt::Debug for Partition {
     }
 }
 
+fn is_transactional(records: &Incoming) -> bool {
+    let (Incoming::Raw(bytes) | Incoming::Checked(bytes, _) | Incoming::Guarded(bytes, ..) | Incoming::At(bytes, ..)) =
+        records;
+    millrace_records::BatchView::new(bytes).is_some_and(|batch| batch.is_transactional())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -579,10 +585,4 @@ mod tests {
         assert!(size_of::<PartitionLog>() + COUNTERS <= 80, "{}", size_of::<PartitionLog>());
         assert!(size_of::<LogObserver>() + COUNTERS <= 48, "{}", size_of::<LogObserver>());
     }
-}
-
-fn is_transactional(records: &Incoming) -> bool {
-    let (Incoming::Raw(bytes) | Incoming::Checked(bytes, _) | Incoming::Guarded(bytes, ..) | Incoming::At(bytes, ..)) =
-        records;
-    millrace_records::BatchView::new(bytes).is_some_and(|batch| batch.is_transactional())
 }

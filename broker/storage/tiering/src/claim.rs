@@ -14,6 +14,7 @@ use crate::settings::Settings;
 use crate::snapshots;
 
 const FOLDER: &str = "claims";
+const PROBE: &str = "if-none-match-probe";
 
 /// The JSON of a claim.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,16 +58,11 @@ pub async fn read(bucket: &dyn Bucket, incarnation: u32) -> Result<Option<Stored
 pub async fn create(bucket: &dyn Bucket, incarnation: u32, claim: &StoredClaim) -> Result<(), TieringError> {
     // The server may ignore the condition.
     if read(bucket, incarnation).await?.is_none() {
-        write(bucket, incarnation, claim).await?;
+        let name = name(incarnation);
+        let json = serde_json::to_vec(claim).map_err(|_| TieringError::Damaged(name.clone()))?;
+        bucket.create_object(&name, json.into()).await?;
     }
     Ok(())
-}
-
-/// Returns whether the server stored it.
-async fn write(bucket: &dyn Bucket, incarnation: u32, claim: &StoredClaim) -> Result<bool, TieringError> {
-    let name = name(incarnation);
-    let json = serde_json::to_vec(claim).map_err(|_| TieringError::Damaged(name.clone()))?;
-    Ok(bucket.create_object(&name, json.into()).await?)
 }
 
 /// The newest that has a claim or a snapshot. Claims can be lost.
@@ -76,7 +72,7 @@ pub async fn newest_incarnation(bucket: &dyn Bucket) -> Result<Option<u32>, Tier
     Ok(claimed.max(snapshots::list(bucket).await?.last().map(|id| id.incarnation)))
 }
 
-/// Stores a new claim, and probes the server's conditional writes with it.
+/// Stores a new claim, and probes the server's conditional writes.
 async fn establish(bucket: &dyn Bucket, cluster_id: &str, claim: BucketClaim) -> Result<(), TieringError> {
     let incarnation = claim.generation.incarnation;
     let stored = StoredClaim { cluster_id: cluster_id.to_owned(), token: claim.token, ..StoredClaim::default() };
@@ -84,13 +80,17 @@ async fn establish(bucket: &dyn Bucket, cluster_id: &str, claim: BucketClaim) ->
         create(bucket, incarnation, &stored).await?;
     }
     verify(bucket, claim).await?;
-    probe_conditions(bucket, incarnation).await
+    probe_conditions(bucket).await
 }
 
-/// Creates the stored claim again, which the server must refuse.
-pub(crate) async fn probe_conditions(bucket: &dyn Bucket, incarnation: u32) -> Result<(), TieringError> {
-    let stored = read(bucket, incarnation).await?.ok_or(TieringError::Unclaimed)?;
-    if write(bucket, incarnation, &stored).await? { Err(TieringError::IgnoresConditions) } else { Ok(()) }
+/// Creates one object twice, which the server must refuse.
+pub(crate) async fn probe_conditions(bucket: &dyn Bucket) -> Result<(), TieringError> {
+    for _ in 0..2 {
+        if !bucket.create_object(PROBE, PROBE.into()).await? {
+            return Ok(());
+        }
+    }
+    Err(TieringError::IgnoresConditions)
 }
 
 pub(crate) async fn check_token(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), TieringError> {

@@ -99,7 +99,7 @@ pub async fn audit_and_run(host: &impl Host, claim: BucketClaim) -> Result<Swept
     }
 
     // The bucket may have moved to another server since it was claimed.
-    claim::probe_conditions(&*host.objects().bucket, claim.generation.incarnation).await?;
+    claim::probe_conditions(&*host.objects().bucket).await?;
     run(host.objects(), claim, &host.settings(), host.now_ms()).await
 }
 
