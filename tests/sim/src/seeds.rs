@@ -25,7 +25,7 @@ const SEEDS: u64 = 200;
 const MIXED_COUNT: u64 = 40;
 
 /// Tiered seeds of `make test`. `make test-full` runs 3,000.
-const TIERED_COUNT: u64 = 20;
+const TIERED_COUNT: u64 = 24;
 
 /// Seeds with a link of `make test`. `make test-full` runs 1,000.
 const LINK_COUNT: u64 = 15;
