@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::EARLIEST;
-use millrace_tests::cluster::{NewTopic, Plan};
+use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::sample_batch;
 use rdkafka::producer::{BaseRecord, Producer};
@@ -87,6 +87,39 @@ fn compaction_erases_evicted_values_and_keeps_the_table_across_failovers() -> Re
         wait_erased(&mut cluster, &bucket, &label(number))?;
     }
     assert_eq!(cluster.logged_errors(), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn a_tombstone_is_retained_from_when_its_value_leaves_the_bucket() -> Result<()> {
+    let (_bucket, mut cluster) = start(single_node())?;
+    let compacted = [("cleanup.policy", "compact"), ("segment.ms", "100"), ("delete.retention.ms", "1")];
+    cluster.create_topic(TOPIC, 1, 1, &[&EVICTED[..], &compacted].concat())?;
+    let producer = producer(&cluster)?;
+    let send = |key: &str, payload: Option<&str>| {
+        producer.send(BaseRecord { payload, ..BaseRecord::to(TOPIC).key(key) }).map_err(|(error, _)| error)?;
+        producer.flush(TIMEOUT)
+    };
+    let without = |cluster: &mut Cluster, text: &str| {
+        let records = read_committed(cluster, TOPIC, 0)?;
+        Ok(records.iter().all(|(_, value)| value.as_deref() != Some(text)).then_some(records))
+    };
+    send("gone", Some("evicted"))?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    // The disk's cleaner gives the tombstone a horizon.
+    let paused = ["local.retention.ms=-2", "remote.log.copy.disable=true", "min.cleanable.dirty.ratio=0.01"];
+    configure(&cluster, &[&["set", "topic", TOPIC], &paused[..]].concat())?;
+    for (key, value) in [("gone", None), ("other", Some("old")), ("other", Some("new"))] {
+        send(key, value)?;
+    }
+    cluster.wait("the disk's cleaner", TIMEOUT, |cluster| without(cluster, "old"))?;
+
+    let resumed = ["local.retention.ms=1", "remote.log.copy.disable=false", "delete.retention.ms=3600000"];
+    configure(&cluster, &[&["set", "topic", TOPIC], &resumed[..]].concat())?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    let records = cluster.wait("the bucket's compaction", TIMEOUT, |cluster| without(cluster, "evicted"))?;
+    assert!(records.contains(&("gone".to_owned(), None)), "{records:?}");
     Ok(())
 }
 

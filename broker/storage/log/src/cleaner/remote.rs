@@ -94,7 +94,16 @@ impl RemotePass {
 
     /// What remains of the next batch, whose header is `batch`.
     pub fn filter(&mut self, batch: BatchView<'_>, bytes: &Bytes) -> Result<Option<Bytes>, DecodeError> {
-        self.filter.apply(batch, bytes)
+        let is_first_pass = batch.last_offset() >= self.dirty_start && batch.base_offset() < self.until();
+        if !is_first_pass || !batch.has_delete_horizon() {
+            return self.filter.apply(batch, bytes);
+        }
+
+        // A disk's cleaner has set that horizon, while consumers could still read the earlier values from the bucket.
+        let horizon = self.filter.now_ms.saturating_add(self.filter.delete_retention_ms);
+        let unpacked = unpack(batch, self.filter.max_message_bytes)?;
+        let renewed = unpacked.retain(&vec![true; unpacked.records().count()], Some(horizon))?.freeze();
+        self.filter.apply(BatchView::new(&renewed).ok_or(DecodeError::Truncated)?, &renewed)
     }
 
     pub fn finish(self) -> RemoteCleaning {
@@ -104,6 +113,36 @@ impl RemotePass {
             cleaned_ms: now_ms,
             next_horizon_ms: progress.next_horizon_ms,
             expiry_offset: progress.first_scheduled.unwrap_or(until),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_records::{BatchBuilder, Marker};
+
+    use super::*;
+
+    const NOW_MS: i64 = 1_000_000;
+
+    #[test]
+    fn a_horizon_from_a_disk_starts_again_in_the_bucket() {
+        let config = TopicConfig { delete_retention_ms: 500, ..TopicConfig::default() };
+        let mut tombstone = BatchBuilder::new();
+        tombstone.append(1, Some(b"key"), None);
+        let marker =
+            |committed| Marker { producer_id: 1, producer_epoch: 0, coordinator_epoch: 0, committed }.encode(1);
+
+        for mut written in [tombstone.finish(), marker(true), marker(false)] {
+            millrace_records::batch::set_offset_and_epoch(&mut written, 5, -1);
+            let unpacked = unpack(BatchView::new(&written).unwrap(), 1_000).unwrap();
+            let cleaned = unpacked.retain(&[true], Some(2)).unwrap().freeze();
+
+            for (dirty_start, horizon) in [(0, Some(NOW_MS + 500)), (5, Some(NOW_MS + 500)), (6, None)] {
+                let mut pass = RemotePass::new(&config, &RemoteState::default(), dirty_start..10, 10, 1_000, NOW_MS);
+                let kept = pass.filter(BatchView::new(&cleaned).unwrap(), &cleaned).unwrap();
+                assert_eq!(kept.map(|bytes| BatchView::new(&bytes).unwrap().delete_horizon().unwrap()), horizon);
+            }
         }
     }
 }
