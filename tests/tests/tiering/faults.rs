@@ -18,8 +18,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, client, configure, delete_records, fast, files, files_with, label, set_on,
-    single_node, start, start_with, wait_logged, write,
+    EVICTED, TIMEOUT, TOPIC, check, client, configure, delete_records, fast, files, files_with, label, millrace,
+    set_on, single_node, start, start_with, wait_logged, write,
 };
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -199,7 +199,10 @@ fn an_archived_chunk_stops_the_eviction_of_only_its_partition() -> Result<()> {
         cluster.wait_evicted("other", 0, TIMEOUT)?;
     }
     assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
-    wait_logged(&mut cluster, "403 Forbidden")?;
+    cluster.wait("the damage in the metadata", TIMEOUT, |cluster| {
+        let described = millrace(cluster, &["topic", "describe", TOPIC, "-o", "json"])?;
+        Ok((described.contains("restorable_ms") && !described.contains("restorable_end")).then_some(()))
+    })?;
 
     configure(&cluster, &["set", "topic", TOPIC, "remote.log.delete.on.disable=true", "remote.storage.enable=false"])?;
     cluster.wait("the end of tiering", TIMEOUT, |cluster| {

@@ -17,6 +17,9 @@ pub enum TieringError {
     /// See [`RequestError::Denied`].
     #[error("{0}")]
     Denied(String),
+    /// The server refuses to read this data object, for example because it is archived.
+    #[error("{message}")]
+    DeniedObject { name: String, message: String },
     #[error("the bucket lacks the object {0}; restore it from the bucket's versions, or delete the records")]
     Missing(String),
     #[error("the object {0} is damaged; restore it from the bucket's versions, or delete the records")]
@@ -111,6 +114,16 @@ impl TieringError {
         matches!(self, TieringError::Bucket(_) | TieringError::Denied(_))
     }
 
+    /// The name of an object that is missing, damaged or denied.
+    pub(crate) fn unreadable_object(&self) -> Option<&str> {
+        match self {
+            TieringError::Missing(name) | TieringError::Damaged(name) | TieringError::DeniedObject { name, .. } => {
+                Some(name)
+            }
+            _ => None,
+        }
+    }
+
     pub fn cause(&self) -> Option<Cause> {
         match self {
             TieringError::Missing(_)
@@ -125,6 +138,7 @@ impl TieringError {
             TieringError::Disputed => Some(Cause::Disputed),
             TieringError::Bucket(_)
             | TieringError::Denied(_)
+            | TieringError::DeniedObject { .. }
             | TieringError::IgnoresConditions
             | TieringError::Controller(_)
             | TieringError::GenerationClosed

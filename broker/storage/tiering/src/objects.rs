@@ -8,7 +8,7 @@ use bytes::Bytes;
 use millrace_metadata::tiering::{Location, ObjectId};
 use parking_lot::Mutex;
 
-use crate::bucket::Bucket;
+use crate::bucket::{Bucket, RequestError};
 use crate::error::TieringError;
 use crate::format::{Block, Page, byte_range, locate, object_name};
 
@@ -95,7 +95,10 @@ impl Objects {
     /// Verifies nothing. The result is shorter if the object ends within `range`.
     pub(crate) async fn get(&self, object: ObjectId, range: Range<u64>) -> Result<Bytes, TieringError> {
         let name = object_name(object);
-        self.bucket.get_object(&name, Some(range)).await?.ok_or(TieringError::Missing(name))
+        match self.bucket.get_object(&name, Some(range)).await {
+            Err(RequestError::Denied(message)) => Err(TieringError::DeniedObject { name, message }),
+            read => read?.ok_or(TieringError::Missing(name)),
+        }
     }
 
     pub async fn block(&self, location: Location) -> Result<Block, TieringError> {

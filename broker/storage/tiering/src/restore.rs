@@ -9,7 +9,7 @@ use millrace_metadata::names::is_service_state;
 use crate::bucket::Bucket;
 use crate::claim::{self, StoredClaim};
 use crate::damage::Losses;
-use crate::error::{Cause, TieringError};
+use crate::error::TieringError;
 use crate::objects::Objects;
 use crate::producers::load_state;
 use crate::snapshots::{self, SnapshotId};
@@ -80,7 +80,7 @@ pub async fn unreadable_partitions(objects: &Objects, image: &Image) -> Result<V
     while let Some(((topic, index), state)) = reads.next().await {
         match state {
             Ok(_) => {}
-            Err(error) if error.cause() == Some(Cause::Damage) => {
+            Err(error) if error.unreadable_object().is_some() => {
                 unreadable.extend(image.topic_by_id(&topic).map(|topic| format!("{}-{index}", topic.name)));
             }
             Err(error) => return Err(error),

@@ -115,7 +115,7 @@ impl Status {
     pub fn fail(&self, activity: Activity, error: &TieringError, now_ms: i64) {
         self.insert(activity, error.cause(), error, now_ms);
 
-        if let TieringError::Missing(name) | TieringError::Damaged(name) = error
+        if let Some(name) = error.unreadable_object()
             && let Some(key) = activity.partition().filter(|key| activity != Activity::Verification(*key))
         {
             self.unreadable.lock().entry(key).or_default().extend(parse_object_name(name));

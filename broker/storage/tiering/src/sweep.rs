@@ -7,7 +7,7 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use millrace_metadata::tiering::{BucketClaim, Generation, Location, ObjectId};
 
-use crate::error::{Cause, TieringError};
+use crate::error::TieringError;
 use crate::format::{CHUNK, DATA_FOLDER, Page, SNAPSHOT_FOLDER, parse_object_name};
 use crate::host::Host;
 use crate::object_set::ObjectSet;
@@ -60,7 +60,7 @@ async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringE
         let page = match reading.next().await {
             None => return Ok(marks),
             Some((_, Ok(page))) => page,
-            Some((location, Err(error))) if error.cause() == Some(Cause::Damage) => {
+            Some((location, Err(error))) if error.unreadable_object().is_some() => {
                 marks.add_unreadable(location, error);
                 continue;
             }

@@ -24,11 +24,15 @@ pub fn failed(error: Error) -> RequestError {
         message = format!("{message}: {cause}");
     }
 
+    // S3 responds with 400 if it cannot use an object's key.
+    let has_unusable_key = message.contains("<Code>KMS.") && !message.contains("<Code>KMS.Throttling");
+
     let words: Vec<_> = message.split_whitespace().map(hide_url_credentials).collect();
     let message = words.join(" ");
     let message = message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned();
     match error {
         Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => RequestError::Denied(message),
+        _ if has_unusable_key => RequestError::Denied(message),
         _ => RequestError::Unavailable(message),
     }
 }

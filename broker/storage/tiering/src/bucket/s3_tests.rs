@@ -190,6 +190,23 @@ async fn an_upload_is_repeated_after_a_closed_connection_but_not_after_a_denial(
 }
 
 #[tokio::test]
+async fn an_unusable_kms_key_is_a_denial() {
+    let server = Server::start(&[]);
+    for (code, is_denied) in [
+        ("KMS.DisabledException", true),
+        ("KMS.NotFoundException", true),
+        ("KMS.KMSInvalidStateException", true),
+        ("KMS.ThrottlingException", false),
+        ("RequestTimeout", false),
+    ] {
+        let (read, ()) = tokio::join!(server.bucket.get_object("a", None), async {
+            server.expect("GET").await.respond(400, OPAQUE_ETAG, &format!("<Error><Code>{code}</Code></Error>")).await;
+        });
+        assert_eq!(matches!(read.unwrap_err(), RequestError::Denied(_)), is_denied, "{code}");
+    }
+}
+
+#[tokio::test]
 async fn a_slow_upload_continues_while_it_makes_progress() {
     let server = Server::start(&[]);
     let (put, mut request) = server.put(vec![0; 32 * MIB]).await;

@@ -88,7 +88,7 @@ async fn locate(
                     entries.extend(page.entries.iter().filter_map(|child| within(*child, &entry)));
                     continue;
                 }
-                Err(TieringError::Missing(_) | TieringError::Damaged(_)) => {}
+                Err(error) if error.unreadable_object().is_some() => {}
                 Err(error) => return Err(error),
             }
         }

@@ -70,7 +70,7 @@ impl Verifier {
 
             let remaining = match verify(&uncached, &head, known, partition.local_start_offset()).await {
                 // One archived object must not delay the repair of the other partitions.
-                Err(error @ TieringError::Denied(_)) => {
+                Err(error @ TieringError::DeniedObject { .. }) => {
                     status.fail(Activity::Verification(key), &error, host.now_ms());
                     continue;
                 }

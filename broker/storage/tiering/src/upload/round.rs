@@ -250,8 +250,13 @@ impl Uploader {
 
     /// The compactions that are due. Blocks on disk.
     pub async fn due_compactions(&self, settings: &Settings, now_ms: i64) -> Vec<Compaction> {
+        // A failed request ends the work, so the partition that failed last must not come first again.
+        let failures = self.status.failures();
+        let mut leaders: Vec<_> = self.leaders().collect();
+        leaders.sort_by_key(|(partition, _)| failures.get(&Activity::Compaction(partition.key())).map(|it| it.last_ms));
+
         let mut due = Vec::new();
-        for (partition, leader_epoch) in self.leaders() {
+        for (partition, leader_epoch) in leaders {
             let key = partition.key();
             if self.compacted.lock().contains_key(&key) {
                 continue;

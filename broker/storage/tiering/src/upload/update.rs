@@ -132,7 +132,7 @@ impl Updates<'_> {
                 writer
             }
             // One lost object must not keep all later records out of the bucket.
-            Err(error @ (TieringError::Missing(_) | TieringError::Damaged(_))) => {
+            Err(error) if error.unreadable_object().is_some() => {
                 let activity = if update.is_refresh { Activity::Refresh } else { Activity::Read };
                 self.status.fail(activity(update.key), &error, self.now_ms);
                 // `rewrite` changed only copies, so the head records neither its compaction nor its refresh.
@@ -223,7 +223,7 @@ impl Updates<'_> {
         for entry in entries.iter().rev().take(update.merged_blocks(&entries, self.output.settings)) {
             match self.block(update, *entry).await {
                 Ok(_) => count += 1,
-                Err(TieringError::Missing(_) | TieringError::Damaged(_)) => break,
+                Err(error) if error.unreadable_object().is_some() => break,
                 Err(error) => return Err(error),
             }
         }
