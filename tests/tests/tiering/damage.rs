@@ -53,6 +53,29 @@ fn an_eviction_finds_the_chunks_that_were_lost_since_the_last_sweep() -> Result<
 }
 
 #[test]
+fn a_reassignment_finds_a_chunk_that_was_lost_since_the_last_sweep() -> Result<()> {
+    // With the limit, the leader has evicted records, so the new replica cannot copy its log.
+    for limit in ["local.retention.bytes=-2", "local.retention.bytes=14000000"] {
+        let plan = Plan::split(Peer::Millrace, 2, 1);
+        let (bucket, mut cluster) = start_with(plan, &[("remote.log.erasure.deadline.ms", "86400000")])?;
+        cluster.create_topic(TOPIC, 1, 1, &[])?;
+        write(&cluster, TOPIC, 0..15_000)?;
+        configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", limit])?;
+        cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+        files_with(bucket.path(), &label(9_000)).iter().try_for_each(fs::remove_file)?;
+        let target = 3 - cluster.leader(TOPIC, 0)?;
+        assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[target]))?, 0);
+        cluster.wait("the reassignment and the repair", TIMEOUT, |cluster| {
+            let is_moved = cluster.leaders(TOPIC)?[0].replicas == [target];
+            Ok((is_moved && !files_with(bucket.path(), &label(9_000)).is_empty()).then_some(()))
+        })?;
+        check(&cluster, TOPIC, 0..15_000)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Result<()> {
     let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
     cluster.create_topic(TOPIC, 1, 2, &EVICTED)?;

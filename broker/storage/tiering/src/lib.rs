@@ -18,6 +18,7 @@ pub mod lease;
 mod object_set;
 mod objects;
 pub mod ownership;
+mod probe;
 mod producers;
 pub mod read;
 pub mod rebuild;

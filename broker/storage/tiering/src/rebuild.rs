@@ -9,7 +9,9 @@ use millrace_replica::{Rebuild, RebuiltLog, ReplicaManager};
 use crate::cursor::Cursor;
 use crate::error::TieringError;
 use crate::objects::Objects;
+use crate::probe::{Probe, Prober};
 use crate::producers::load_state;
+use crate::retention::retained_from;
 
 /// After an error a follower fetches from its leader, and a leader keeps waiting. `now_ms` is wall-clock time. Blocks
 /// on disk.
@@ -23,15 +25,42 @@ pub async fn run(
         return rebuild_leader(objects, replicas, rebuild, now_ms).await;
     }
 
-    rebuild_follower(objects, replicas, rebuild).await.inspect_err(|_| replicas.follow_without_bucket(rebuild))
+    rebuild_follower(objects, replicas, rebuild, now_ms).await.inspect_err(|_| replicas.follow_without_bucket(rebuild))
 }
 
-async fn rebuild_follower(objects: &Objects, replicas: &ReplicaManager, rebuild: &Rebuild) -> Result<(), TieringError> {
+async fn rebuild_follower(
+    objects: &Objects,
+    replicas: &ReplicaManager,
+    rebuild: &Rebuild,
+    now_ms: i64,
+) -> Result<(), TieringError> {
     let state = load_state(objects, rebuild.head.root).await?;
+    if rebuild.is_added() {
+        probe_skipped(objects, rebuild, now_ms).await?;
+    }
+
     match rebuild.discarded_damage() {
         Some(damage) => Err(TieringError::LastCopy(damage)),
         None => Ok(replicas.follow_from(rebuild, state)?),
     }
+}
+
+/// Removing the old replicas evicts their records. Fails at an unreadable object that the controller does not know of.
+async fn probe_skipped(objects: &Objects, rebuild: &Rebuild, now_ms: i64) -> Result<(), TieringError> {
+    let Rebuild { partition, head, .. } = rebuild;
+    let Some(root) = head.root else { return Ok(()) };
+    let prober = Prober::new(objects);
+    let mut from = retained_from(objects, head, partition.log().config().local_retention(), now_ms).await;
+
+    while from < head.end
+        && let Some(found) = prober.run(&[Probe { key: partition.key(), root, offsets: from..head.end }]).await.pop()
+    {
+        from = from.max(found.end);
+        if let Some(error) = found.error {
+            from = rebuild.damage().filter(|damage| (damage.start..damage.end).contains(&from)).ok_or(error)?.end;
+        }
+    }
+    Ok(())
 }
 
 async fn rebuild_leader(

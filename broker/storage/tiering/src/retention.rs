@@ -1,5 +1,7 @@
 //! Applies `retention.ms` and `retention.bytes` to the records that are only in the bucket, batch by batch.
 
+use millrace_metadata::config::Retention;
+use millrace_metadata::tiering::RemoteHead;
 use millrace_replica::Partition;
 
 use crate::cursor::Cursor;
@@ -16,6 +18,15 @@ struct Scan {
 }
 
 impl Scan {
+    /// `bytes` is the size of the partition. `now_ms` is wall-clock time.
+    fn new(start: i64, bytes: u64, retention: Retention, now_ms: i64) -> Scan {
+        Scan {
+            new_start: start,
+            excess_bytes: if retention.bytes >= 0 { bytes.cast_signed() - retention.bytes } else { -1 },
+            expired_before_ms: if retention.ms >= 0 { now_ms.saturating_sub(retention.ms) } else { i64::MIN },
+        }
+    }
+
     /// False if some of the batches must stay, and therefore everything after them.
     fn try_delete(&mut self, end: i64, bytes: u64, newest_ms: i64) -> bool {
         let excess_bytes = self.excess_bytes.saturating_sub_unsigned(bytes);
@@ -52,6 +63,15 @@ impl Scan {
     }
 }
 
+/// The first uploaded offset that `retention` keeps, or an earlier one if an object cannot be read.
+pub(crate) async fn retained_from(objects: &Objects, head: &RemoteHead, retention: Retention, now_ms: i64) -> i64 {
+    let mut scan = Scan::new(head.start, head.bytes, retention, now_ms);
+    if let Ok(cursor) = Cursor::at_root(objects, head.root).await {
+        drop(scan.run(objects, cursor).await);
+    }
+    scan.new_start
+}
+
 /// Whether this broker leads the partition, and needs the bucket for its retention.
 pub fn needs_bucket(partition: &Partition) -> bool {
     partition.is_leader()
@@ -65,15 +85,12 @@ pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Res
     let retention = partition.retention();
     let root = objects.root(head.root).await?;
 
-    let mut excess_bytes = -1;
+    let mut bytes = root.entries.iter().map(|entry| entry.bytes).sum();
     if retention.bytes >= 0 {
-        let uploaded: u64 = root.entries.iter().map(|entry| entry.bytes).sum();
-        let pending = partition.log().bytes_between(head.end, partition.log_end_offset())?;
-        excess_bytes = (uploaded + pending).cast_signed() - retention.bytes;
+        bytes += partition.log().bytes_between(head.end, partition.log_end_offset())?;
     }
-    let expired_before_ms = if retention.ms >= 0 { now_ms.saturating_sub(retention.ms) } else { i64::MIN };
 
-    let mut scan = Scan { new_start: head.start, excess_bytes, expired_before_ms };
+    let mut scan = Scan::new(head.start, bytes, retention, now_ms);
     let scanned = scan.run(objects, Cursor::new(&root.entries)).await;
     // The settings may have changed while the bucket was slow.
     if scan.new_start > head.start && partition.is_leader() && partition.retention() == retention {

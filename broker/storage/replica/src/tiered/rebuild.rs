@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millrace_log::{PartitionLog, RemoteState, Replacement};
+use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION};
 use millrace_metadata::tiering::{Damage, RemoteHead};
 
 use crate::follower::FollowError;
@@ -38,10 +39,23 @@ impl Rebuild {
         matches!(self.partition.locked_state().writer, Writer::Link | Writer::Nobody)
     }
 
+    /// Whether a reassignment adds this replica, and keeps the old ones if the bucket turns out to be damaged.
+    pub fn is_added(&self) -> bool {
+        let shared = self.partition.shared();
+        let image = shared.image();
+        image.level(MILLRACE_VERSION) >= LOCAL_STARTS
+            && image.partition_by_id(self.partition.key()).is_some_and(|known| known.adding.contains(&shared.node_id))
+    }
+
+    /// The offsets that the bucket is known to have lost.
+    pub fn damage(&self) -> Option<Damage> {
+        self.partition.shared().image().tiering().damage(self.partition.key())
+    }
+
     /// The offsets that the bucket has lost, and that a follower would discard with its log.
     pub fn discarded_damage(&self) -> Option<Damage> {
         let partition = &self.partition;
-        let damage = partition.shared().image().tiering().damage(partition.key())?;
+        let damage = self.damage()?;
         let start = damage.start.max(self.head.start).max(partition.local_start_offset());
         let end = damage.end.min(partition.log_end_offset());
         (start < end).then_some(Damage { start, end })

@@ -1,15 +1,13 @@
 //! A replica evicts the first record of an object only after it has read from that object.
 
-mod probe;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_log::PartitionKey;
 use millrace_replica::{Eviction, ReplicaManager};
 
-use self::probe::{Probe, Prober};
 use crate::error::TieringError;
 use crate::host::Host;
+use crate::probe::{Probe, Prober};
 use crate::status::{Activity, Status};
 
 /// Limits the memory of the probes.

@@ -107,6 +107,7 @@ impl Prober<'_> {
             }
 
             if entry.level > CHUNK {
+                found.end = found.end.max(entry.start);
                 cursor.push(&self.read(entry.location, |bytes| Page::decode(&bytes)).await?.entries);
             } else {
                 found.entries.push(entry);
