@@ -9,7 +9,7 @@ use millrace_security::encryption::MasterKeys;
 use millrace_tiering::cut::{self, Ends, Restorable};
 use millrace_tiering::restore_target::RestoreTarget;
 use millrace_tiering::snapshots::{self, Snapshot};
-use millrace_tiering::{TieringError, claim, lease};
+use millrace_tiering::{Activity, Host, TieringError, claim, lease};
 
 use super::credentials::without_credentials;
 use crate::backup::SnapshotBody;
@@ -67,8 +67,9 @@ pub async fn write(
     let target = RestoreTarget::after(bucket, RestoreTarget::new(id, &restorable.image), previous).await?;
     *cx.tiering.restore_target.lock() = target;
 
-    expired?;
-    lease::expire(bucket).await?;
+    if let Err(error) = expired.and(lease::expire(bucket).await) {
+        cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
+    }
     Ok(Some(Written { is_partial: id.is_partial, warnings }))
 }
 

@@ -91,7 +91,8 @@ const REMEDIES: [(&str, Severity, &str); 14] = [
     (
         "sweep",
         Severity::Warning,
-        "Deleted records stay in the bucket. Check the brokers' right to list and delete objects.",
+        "Deleted records stay in the bucket. Check the brokers' right to list and delete objects. A server without \
+         DeleteObjects needs rsm.config.s3.bulk.delete.enable=false.",
     ),
     (
         "compaction",
