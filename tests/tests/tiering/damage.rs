@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::Result;
 use millrace_tests::cluster::failover::lead;
+use millrace_tests::cluster::tiering::EARLIEST_LOCAL;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Dir, Peer};
 
@@ -55,13 +56,16 @@ fn an_eviction_finds_the_chunks_that_were_lost_since_the_last_sweep() -> Result<
 #[test]
 fn a_reassignment_finds_a_chunk_that_was_lost_since_the_last_sweep() -> Result<()> {
     // With the limit, the leader has evicted records, so the new replica cannot copy its log.
-    for limit in ["local.retention.bytes=-2", "local.retention.bytes=14000000"] {
+    for (limit, evicted) in [("local.retention.bytes=-2", 0), ("local.retention.bytes=14000000", 1)] {
         let plan = Plan::split(Peer::Millrace, 2, 1);
         let (bucket, mut cluster) = start_with(plan, &[("remote.log.erasure.deadline.ms", "86400000")])?;
         cluster.create_topic(TOPIC, 1, 1, &[])?;
         write(&cluster, TOPIC, 0..15_000)?;
         configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", limit])?;
         cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+        cluster.wait("the eviction", TIMEOUT, |cluster| {
+            Ok((cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset >= evicted).then_some(()))
+        })?;
 
         files_with(bucket.path(), &label(9_000)).iter().try_for_each(fs::remove_file)?;
         let target = 3 - cluster.leader(TOPIC, 0)?;

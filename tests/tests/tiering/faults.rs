@@ -18,8 +18,8 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, client, configure, delete_records, fast, files, files_with, label, millrace,
-    set_on, single_node, start, start_with, wait_logged, write,
+    EVICTED, TIMEOUT, TOPIC, check, client, configure, delete_records, fast, files, files_with, label, set_on,
+    single_node, start, start_with, wait_logged, write,
 };
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -181,7 +181,7 @@ fn nothing_is_evicted_while_s3_denies_reads() -> Result<()> {
 }
 
 #[test]
-fn an_archived_chunk_stops_the_eviction_of_only_its_partition() -> Result<()> {
+fn an_archived_chunk_is_uploaded_again_before_its_eviction() -> Result<()> {
     let (bucket, mut cluster) = start_with_s3(single_node().set_on(1, DEADLINE, "86400000"))?;
     cluster.create_topic(TOPIC, 1, 1, &[])?;
     write(&cluster, TOPIC, 0..6_000)?;
@@ -193,22 +193,31 @@ fn an_archived_chunk_stops_the_eviction_of_only_its_partition() -> Result<()> {
         .proxy
         .set_rule(move |request| if request.target == chunk.target { HttpFault::Denied } else { HttpFault::None });
     set_topic_config(&mut cluster.connect(1)?, TOPIC, "local.retention.ms", "1")?;
-    cluster.create_topic("other", 1, 1, &EVICTED)?;
-    for number in 0..2 {
-        write(&cluster, "other", number..number + 1)?;
-        cluster.wait_evicted("other", 0, TIMEOUT)?;
-    }
-    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
-    cluster.wait("the damage in the metadata", TIMEOUT, |cluster| {
-        let described = millrace(cluster, &["topic", "describe", TOPIC, "-o", "json"])?;
-        Ok((described.contains("restorable_ms") && !described.contains("restorable_end")).then_some(()))
-    })?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    assert_eq!(fetch_error(&mut cluster, 0)?, 0);
+    check(&cluster, TOPIC, 0..6_000)
+}
+
+#[test]
+fn turning_tiering_off_keeps_the_records_of_a_denied_index() -> Result<()> {
+    let (bucket, mut cluster) = start_with_s3(single_node().set_on(1, DEADLINE, "86400000"))?;
+    cluster.create_topic("readable", 1, 1, &EVICTED)?;
+    write(&cluster, "readable", 0..1)?;
+    cluster.wait_evicted("readable", 0, TIMEOUT)?;
+
+    let readable = bucket.proxy.requests().into_iter().rfind(is_upload).unwrap();
+    bucket.proxy.set_rule(move |request| {
+        if is_download(request) && request.target != readable.target { HttpFault::Denied } else { HttpFault::None }
+    });
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    write(&cluster, TOPIC, 0..10)?;
+    wait_logged(&mut cluster, "403 Forbidden")?;
 
     configure(&cluster, &["set", "topic", TOPIC, "remote.log.delete.on.disable=true", "remote.storage.enable=false"])?;
     cluster.wait("the end of tiering", TIMEOUT, |cluster| {
         Ok((cluster.query_offset(TOPIC, 0, LATEST_TIERED)?.offset == -1).then_some(()))
     })?;
-    check(&cluster, TOPIC, 0..6_000)
+    check(&cluster, TOPIC, 0..10)
 }
 
 /// Opening a FIFO blocks like a file on a hard NFS mount.

@@ -83,7 +83,7 @@ pub enum TieringError {
 /// The failures that have a remedy of their own, whatever work met them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// An object is missing or damaged.
+    /// An object is missing, damaged or denied.
     Damage,
     Unclaimed,
     Foreign,
@@ -128,6 +128,7 @@ impl TieringError {
         match self {
             TieringError::Missing(_)
             | TieringError::Damaged(_)
+            | TieringError::DeniedObject { .. }
             | TieringError::Unreadable { .. }
             | TieringError::LastCopy(_) => Some(Cause::Damage),
             TieringError::Unclaimed | TieringError::BucketBehind => Some(Cause::Unclaimed),
@@ -138,7 +139,6 @@ impl TieringError {
             TieringError::Disputed => Some(Cause::Disputed),
             TieringError::Bucket(_)
             | TieringError::Denied(_)
-            | TieringError::DeniedObject { .. }
             | TieringError::IgnoresConditions
             | TieringError::Controller(_)
             | TieringError::GenerationClosed

@@ -31,9 +31,15 @@ impl Evictor {
         self.probed_ends.retain(|key, end| {
             image.tiering().head(*key).is_some() && image.tiering().damage(*key).is_none_or(|it| it.start >= *end)
         });
-        self.failed.retain(|key| image.tiering().head(*key).is_some());
 
         let mut probes = self.due_probes(replicas, started_ms);
+        // No probe would end these failures. Any damage is in the metadata by now.
+        let due: BTreeSet<_> = probes.iter().map(|probe| probe.key).collect();
+        for key in self.failed.extract_if(.., |key| !due.contains(key) && !is_paused(replicas, *key)) {
+            replicas.set_unreadable(key, None);
+            status.clear(Activity::Read(key));
+        }
+
         while !probes.is_empty() {
             probes.sort_by_key(|probe| probe.root);
             // Those that keep failing must not use up the failed requests of the others.
@@ -123,4 +129,9 @@ impl Evictor {
             }
         }
     }
+}
+
+/// Whether the replica keeps its head but does not evict, as while tiering is being turned off.
+fn is_paused(replicas: &ReplicaManager, key: PartitionKey) -> bool {
+    replicas.partition_by_id(&key.0, key.1).is_ok_and(|it| it.log().remote_head().is_some() && !it.is_evictable())
 }

@@ -45,7 +45,7 @@ impl Ownership {
                 Ok(false) => {}
                 Ok(true) => {
                     self.is_confirmed = false;
-                    damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+                    damage::report(host, &damage::audit_readable(host.objects(), &host.image()).await?.losses).await?;
                 }
                 // A nearly full disk evicts during an outage.
                 Err(TieringError::Bucket(_)) if self.is_confirmed => {}

@@ -24,7 +24,7 @@ const DELETE_BATCH: usize = 1_000;
 #[derive(Default)]
 struct Marks {
     reachable: ObjectSet,
-    /// The pages that are missing or damaged may reference any object up to this generation.
+    /// The pages that are unreadable may reference any object up to this generation.
     unknown_until: Option<Generation>,
     /// The error of one such page.
     damage: Option<TieringError>,
@@ -82,7 +82,7 @@ async fn read_page(objects: &Objects, location: Location) -> (Location, Result<P
 #[derive(Debug, Default)]
 pub struct Swept {
     pub deleted_objects: u64,
-    /// A page is missing or damaged, so the objects that it may reference have stayed.
+    /// A page is unreadable, so the objects that it may reference have stayed.
     pub damage: Option<TieringError>,
 }
 
@@ -92,7 +92,7 @@ pub async fn audit_and_run(host: &impl Host, claim: BucketClaim) -> Result<Swept
     let checked = lease::check_owner(host, claim).await?;
 
     if host.has_leases() {
-        damage::report(host, &damage::audit(host.objects(), &host.image()).await?).await?;
+        damage::report(host, &damage::audit_readable(host.objects(), &host.image()).await?.losses).await?;
     }
     if checked.is_disputed {
         return Err(TieringError::Disputed);

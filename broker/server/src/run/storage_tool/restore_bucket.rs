@@ -158,18 +158,22 @@ async fn plan(objects: &Objects, request: &BucketRestore, access: Access, keys: 
 
     let mut offline = BTreeSet::from_iter(unreadable_partitions(objects, &source.image).await?);
     let mut missing_records = Vec::new();
+    let mut denial = None;
     if request.step == RestoreStep::Plan {
-        let losses = damage::audit(objects, &source.image).await?;
+        let damage::Audit { losses, denied } = damage::audit_readable(objects, &source.image).await?;
+        denial =
+            denied.map(|error| format!("The server denies an index page, so its records may be unreadable: {error}."));
         missing_records = damage::describe(&source.image, &losses);
         offline.extend(blocked_partitions(&source.image, &losses));
     }
 
     let needs_claim = earlier.is_none() && !read_only;
     let is_disputed = lease::is_disputed(bucket, source.id.incarnation).await?;
-    let risks = is_disputed.then(|| DISPUTED.to_owned()).into_iter().chain(risk(&inventory, &source));
+    let risks =
+        is_disputed.then(|| DISPUTED.to_owned()).into_iter().chain(denial.clone()).chain(risk(&inventory, &source));
     let snapshot = BucketReport {
         brokers: claim.brokers.clone(),
-        changes: restored.changes,
+        changes: restored.changes.into_iter().chain(denial).collect(),
         unreadable_partitions: Vec::from_iter(offline),
         confirmation: if needs_claim { risks.reduce(|first, second| format!("{first} {second}")) } else { None },
         ..describe(&inventory, source)

@@ -39,11 +39,12 @@ impl Rebuild {
         matches!(self.partition.locked_state().writer, Writer::Link | Writer::Nobody)
     }
 
-    /// Whether a reassignment adds this replica, and keeps the old ones if the bucket turns out to be damaged.
+    /// Whether a reassignment adds this replica, and keeps the old ones only if the bucket turns out to be damaged.
     pub fn is_added(&self) -> bool {
         let shared = self.partition.shared();
         let image = shared.image();
         image.level(MILLRACE_VERSION) >= LOCAL_STARTS
+            && image.tiering().claim().is_some_and(|claim| claim.is_open(claim.generation))
             && image.partition_by_id(self.partition.key()).is_some_and(|known| known.adding.contains(&shared.node_id))
     }
 

@@ -1,6 +1,7 @@
 //! Maps lost objects to offsets, and tells the controller.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use millrace_log::PartitionKey;
@@ -9,7 +10,7 @@ use millrace_metadata::tiering::{Damage, DamageUpdate, Location, RemoteHead, Tie
 
 use super::listing::Listing;
 use crate::error::TieringError;
-use crate::format::{CHUNK, Entry};
+use crate::format::{CHUNK, Entry, Page};
 use crate::host::Host;
 use crate::objects::{Objects, PageCache};
 use crate::status::Status;
@@ -19,20 +20,36 @@ const MAX_UPDATES_PER_COMMAND: usize = 2_500;
 
 pub type Losses = BTreeMap<PartitionKey, Damage>;
 
-/// Compares the manifests of `image` with a listing of the bucket. Reads no records.
+#[derive(Debug, Default)]
+pub struct Audit {
+    pub losses: Losses,
+    /// The error of a page that the server denies. Its offsets are no losses, because the leader would have to download
+    /// all of them after a short denial.
+    pub denied: Option<TieringError>,
+}
+
+/// As [`audit_readable`], but fails if a page is denied.
 pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringError> {
+    let Audit { losses, denied } = audit_readable(objects, image).await?;
+    denied.map_or(Ok(losses), Err)
+}
+
+/// Compares the manifests of `image` with a listing of the bucket. Reads no records.
+pub async fn audit_readable(objects: &Objects, image: &Image) -> Result<Audit, TieringError> {
     // Every object of the image was stored before this listing begins.
     let listing = Listing::read(&*objects.bucket).await?;
 
     let uncached = Objects { bucket: objects.bucket.clone(), pages: PageCache::new(0) };
-    let mut losses = Losses::new();
+    let mut audit = Audit::default();
     let mut results = stream::iter(image.tiering().heads())
         .map(async |(key, head)| (*key, locate(&uncached, head, |location| listing.lacks(location)).await))
         .buffer_unordered(CONCURRENT_PARTITIONS);
-    while let Some((key, damage)) = results.next().await {
-        losses.extend(damage?.map(|damage| (key, damage)));
+    while let Some((key, located)) = results.next().await {
+        let Located { damage, denied } = located?;
+        audit.losses.extend(damage.map(|damage| (key, damage)));
+        audit.denied = audit.denied.or(denied);
     }
-    Ok(losses)
+    Ok(audit)
 }
 
 /// One root from each object that has any, oldest first. Leaves out the partitions whose damage allows no eviction.
@@ -68,35 +85,50 @@ pub(super) fn root_entry(location: Location, start: i64, end: i64) -> Entry {
     Entry { level: u8::MAX, location, start, end, ..Entry::default() }
 }
 
+#[derive(Default)]
+struct Located {
+    damage: Option<Damage>,
+    /// See [`Audit::denied`].
+    denied: Option<TieringError>,
+}
+
+impl Located {
+    fn add(&mut self, entry: Entry) {
+        let lost = Damage { start: entry.start, end: entry.end };
+        self.damage = Some(self.damage.unwrap_or(lost).union(lost));
+    }
+}
+
 /// The offsets of `head` that need a lost object or an unreadable page.
 async fn locate(
     objects: &Objects,
     head: &RemoteHead,
     is_lost: impl Fn(Location) -> bool,
-) -> Result<Option<Damage>, TieringError> {
+) -> Result<Located, TieringError> {
     let mut entries = Vec::from_iter(head.root.map(|root| root_entry(root, head.start, head.end)));
     entries.extend(head.restore.and_then(|restore| Some(root_entry(restore.root?, head.end, restore.end))));
-    let mut damage: Option<Damage> = None;
+    let mut located = Located::default();
 
     while let Some(entry) = entries.pop() {
-        if !is_lost(entry.location) {
-            if entry.level <= CHUNK {
+        let page = match (entry.level > CHUNK, is_lost(entry.location)) {
+            (true, false) => objects.page(entry.location).await,
+            // The cache may still have it, and the failure may be over.
+            (true, true) => objects.read(entry.location, |bytes| Page::decode(&bytes).map(Arc::new)).await,
+            (false, false) => continue,
+            (false, true) => {
+                located.add(entry);
                 continue;
             }
-            match objects.page(entry.location).await {
-                Ok(page) => {
-                    entries.extend(page.entries.iter().filter_map(|child| within(*child, &entry)));
-                    continue;
-                }
-                Err(error) if error.unreadable_object().is_some() => {}
-                Err(error) => return Err(error),
-            }
-        }
+        };
 
-        let lost = Damage { start: entry.start, end: entry.end };
-        damage = Some(damage.unwrap_or(lost).union(lost));
+        match page {
+            Ok(page) => entries.extend(page.entries.iter().filter_map(|child| within(*child, &entry))),
+            Err(TieringError::Missing(_) | TieringError::Damaged(_)) => located.add(entry),
+            Err(error @ TieringError::DeniedObject { .. }) => located.denied = Some(error),
+            Err(error) => return Err(error),
+        }
     }
-    Ok(damage)
+    Ok(located)
 }
 
 fn within(child: Entry, parent: &Entry) -> Option<Entry> {
@@ -140,7 +172,7 @@ pub async fn report_failed_reads(host: &impl Host, status: &Status) -> Result<()
 
     for (key, ids) in &unreadable {
         if let Some(head) = image.tiering().head(*key).filter(|_| host.has_leases())
-            && let Some(damage) = locate(host.objects(), head, |location| ids.contains(&location.object)).await?
+            && let Some(damage) = locate(host.objects(), head, |location| ids.contains(&location.object)).await?.damage
         {
             losses.insert(*key, damage);
         }

@@ -5,5 +5,5 @@ mod locate;
 mod verify;
 
 pub(crate) use locate::has_lost_root;
-pub use locate::{Losses, audit, describe, report, report_failed_reads};
+pub use locate::{Audit, Losses, audit, audit_readable, describe, report, report_failed_reads};
 pub use verify::Verifier;

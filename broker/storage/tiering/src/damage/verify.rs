@@ -69,7 +69,7 @@ impl Verifier {
             }
 
             let remaining = match verify(&uncached, &head, known, partition.local_start_offset()).await {
-                // One archived object must not delay the repair of the other partitions.
+                // One denied root must not delay the repair of the other partitions.
                 Err(error @ TieringError::DeniedObject { .. }) => {
                     status.fail(Activity::Verification(key), &error, host.now_ms());
                     continue;
@@ -135,6 +135,8 @@ async fn first_unreadable(
             read_blocks(objects, entry, offsets.start).await
         };
         match read {
+            // The objects of a repair would probably be denied like this recent one.
+            Err(error @ TieringError::DeniedObject { .. }) if entry.location == root => return Err(error),
             Err(error) if error.cause() == Some(Cause::Damage) => return Ok(Some(Unreadable { entry, error })),
             read => read?,
         }

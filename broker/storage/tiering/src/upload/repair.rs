@@ -80,7 +80,7 @@ impl Repair<'_> {
             if is_wanted && entry.level > CHUNK {
                 match cursor.open(self.output.objects, entry).await {
                     Ok(()) => continue,
-                    Err(TieringError::Missing(_) | TieringError::Damaged(_)) => {}
+                    Err(error) if error.unreadable_object().is_some() => {}
                     Err(error) => return Err(error),
                 }
             }
