@@ -64,6 +64,11 @@ impl BucketOptions {
         offline.extend(plan.snapshot.unreadable_partitions);
         offline.sort();
         offline.dedup();
+
+        let changes = &mut report.snapshot.changes;
+        changes.extend(plan.snapshot.changes);
+        changes.sort();
+        changes.dedup();
         Ok(report)
     }
 
