@@ -129,7 +129,7 @@ groups:
           summary: '{{ $labels.instance }} fails at work with the bucket: {{ $labels.activity }}'
           description: '`millrace doctor` names the partitions and the cause.'
       - alert: MillraceLinkFailing
-        expr: sum by (link) (millrace_link_failing_partitions + millrace_link_problems) > 0
+        expr: sum by (link) (millrace_link_failing_partitions or millrace_link_problems) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

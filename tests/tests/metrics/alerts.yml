@@ -150,9 +150,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'millrace_active_controllers{instance="a"}', values: 1x60}
-      - {series: 'millrace_link_failing_partitions{instance="a", link="old"}', values: 3x20 0x40}
+      - {series: 'millrace_link_failing_partitions{instance="a", link="old", topic="orders"}', values: 3x20 0x40}
       - {series: 'millrace_link_problems{instance="a", link="old"}', values: 0x60}
-      - {series: 'millrace_link_failing_partitions{instance="a", link="standby"}', values: 0x60}
       - {series: 'millrace_link_problems{instance="a", link="standby"}', values: 1x20 0x40}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
