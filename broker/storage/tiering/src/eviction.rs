@@ -120,11 +120,11 @@ impl Evictor {
             // It was not tried.
             Some(TieringError::Interrupted) => {}
             Some(error) => {
-                // A nearly full disk evicts during an outage.
-                if !matches!(error, TieringError::Bucket(_)) {
+                // A nearly full disk evicts during an outage. It is none if a round has succeeded between two failures.
+                let is_repeated = !self.failed.insert(key);
+                if is_repeated || !matches!(error, TieringError::Bucket(_)) {
                     replicas.set_unreadable(key, Some(self.probed_end(key)));
                 }
-                self.failed.insert(key);
                 status.fail(Activity::Read(key), &error, now_ms);
             }
         }
