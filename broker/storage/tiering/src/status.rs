@@ -26,12 +26,14 @@ pub enum Activity {
     Verification(PartitionKey),
     /// Reads the roots, without which the broker evicts nothing.
     Eviction,
+    /// Deletes old snapshots and leases.
+    Expiry,
 }
 
 impl Activity {
     pub fn partition(self) -> Option<PartitionKey> {
         match self {
-            Activity::Round | Activity::Snapshot | Activity::Sweep | Activity::Eviction => None,
+            Activity::Round | Activity::Snapshot | Activity::Sweep | Activity::Eviction | Activity::Expiry => None,
             Activity::Upload(key)
             | Activity::Refresh(key)
             | Activity::Compaction(key)
@@ -47,7 +49,7 @@ impl Activity {
         match self {
             Activity::Round | Activity::Upload(_) => "upload",
             Activity::Snapshot => "snapshot",
-            Activity::Sweep => "sweep",
+            Activity::Sweep | Activity::Expiry => "sweep",
             Activity::Compaction(_) => "compaction",
             Activity::Retention(_) => "retention",
             Activity::Rebuild(_) => "rebuild",
@@ -61,6 +63,7 @@ impl Activity {
             Activity::Round | Activity::Upload(_) => "upload to the bucket",
             Activity::Snapshot => "write a complete snapshot to the bucket",
             Activity::Sweep => "delete unused objects from the bucket",
+            Activity::Expiry => "delete old snapshots from the bucket",
             Activity::Eviction => "read the index in the bucket, which eviction requires",
             Activity::Compaction(_) => "compact uploaded records",
             Activity::Retention(_) => "apply retention to uploaded records",

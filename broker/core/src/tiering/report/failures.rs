@@ -26,7 +26,7 @@ impl Failures {
 
     /// Those of snapshots, sweeps and the check before an eviction.
     pub fn maintenance(&self) -> impl Iterator<Item = &Failure> {
-        [Activity::Snapshot, Activity::Sweep, Activity::Eviction]
+        [Activity::Snapshot, Activity::Sweep, Activity::Expiry, Activity::Eviction]
             .into_iter()
             .filter_map(|activity| self.0.get(&activity))
     }

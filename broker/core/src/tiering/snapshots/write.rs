@@ -67,9 +67,7 @@ pub async fn write(
     let target = RestoreTarget::after(bucket, RestoreTarget::new(id, &restorable.image), previous).await?;
     *cx.tiering.restore_target.lock() = target;
 
-    if let Err(error) = expired.and(lease::expire(bucket).await) {
-        cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
-    }
+    cx.tiering.status.record(Activity::Expiry, &expired.and(lease::expire(bucket).await), cx.now_ms());
     Ok(Some(Written { is_partial: id.is_partial, warnings }))
 }
 
