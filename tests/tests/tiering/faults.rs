@@ -312,6 +312,7 @@ fn a_damaged_shared_block_does_not_stop_later_uploads() -> Result<()> {
 
 mod full {
     use super::*;
+    use crate::tiering::fixture::millrace;
 
     #[test]
     fn a_key_in_the_settings_keeps_the_variable_for_a_server_without_bulk_deletion() -> Result<()> {
@@ -325,6 +326,36 @@ mod full {
         cluster.wait("the erasure", TIMEOUT, |_| {
             Ok((bucket.server.stored_bytes(BUCKET, "cluster/data")? == 0).then_some(()))
         })
+    }
+
+    #[test]
+    fn a_reassignment_keeps_the_replica_of_a_chunk_whose_reads_keep_failing() -> Result<()> {
+        let plan = Plan::split(Peer::Millrace, 2, 1).set_on(1, DEADLINE, "86400000").set_on(2, DEADLINE, "86400000");
+        let (bucket, mut cluster) = start_with_s3(plan)?;
+        cluster.create_topic(TOPIC, 1, 2, &[])?;
+        write(&cluster, TOPIC, 0..6_000)?;
+        configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true"])?;
+        cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+        let chunk = bucket.proxy.requests().into_iter().find(|request| request.body_bytes >= 4 << 20).unwrap();
+        bucket
+            .proxy
+            .set_rule(move |it| if it.target == chunk.target { HttpFault::Unavailable } else { HttpFault::None });
+        configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+        cluster.wait("the damage in the metadata", TIMEOUT, |cluster| {
+            let described = millrace(cluster, &["topic", "describe", TOPIC, "-o", "json"])?;
+            let is_restorable = described.contains("restorable_end") || !described.contains("restorable_ms");
+            Ok((described.contains("bucket_damaged") && !is_restorable).then_some(()))
+        })?;
+        assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[1]))?, 0);
+        assert_eq!(cluster.connect(1)?.reassigning()?.len(), 1);
+
+        bucket.proxy.heal();
+        cluster.wait("the reassignment", TIMEOUT, |cluster| {
+            Ok(cluster.connect(1)?.reassigning()?.is_empty().then_some(()))
+        })?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+        check(&cluster, TOPIC, 0..6_000)
     }
 
     #[test]

@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_log::PartitionKey;
+use millrace_metadata::tiering::Damage;
 use millrace_replica::{Eviction, ReplicaManager};
 
+use crate::damage::{self, Losses};
 use crate::error::TieringError;
 use crate::host::Host;
 use crate::probe::{Probe, Prober};
@@ -47,6 +49,7 @@ impl Evictor {
                 probes.into_iter().partition(|probe| self.failed.contains(&probe.key));
             probes = self.pass(host, replicas, status, &healthy).await;
             probes.extend(self.pass(host, replicas, status, &failed).await);
+            self.report_repeated(host, &failed).await;
 
             // The next round of uploads waits for this.
             if settings.has_elapsed(settings.upload_interval_ms / 2, started_ms, host.now_ms()) {
@@ -100,6 +103,19 @@ impl Evictor {
             }
         }
         unfinished
+    }
+
+    /// Makes reassignments keep the replicas whose `retried` probes have failed again, whatever the error. One offset
+    /// does that, and the leader needs little time to verify it.
+    async fn report_repeated(&self, host: &impl Host, retried: &[Probe]) {
+        let mut losses = Losses::new();
+        for probe in retried.iter().filter(|probe| host.has_leases() && self.failed.contains(&probe.key)) {
+            let start = self.probed_end(probe.key).max(probe.offsets.start);
+            losses.insert(probe.key, Damage { start, end: start + 1 });
+        }
+
+        // The next eviction repeats it.
+        drop(damage::report(host, &losses).await);
     }
 
     fn record(

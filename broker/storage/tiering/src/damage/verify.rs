@@ -69,12 +69,12 @@ impl Verifier {
             }
 
             let remaining = match verify(&uncached, &head, known, partition.local_start_offset()).await {
-                // One denied root must not delay the repair of the other partitions.
-                Err(error @ TieringError::DeniedObject { .. }) => {
+                // One object must not delay the repair of the other partitions.
+                Err(error) => {
                     status.fail(Activity::Verification(key), &error, host.now_ms());
                     continue;
                 }
-                verified => verified?,
+                Ok(remaining) => remaining,
             };
             let damage = remaining.as_ref().map(|remaining| remaining.damage);
             if damage != Some(known) {
