@@ -108,9 +108,8 @@ fn it_ends_without_the_bucket_beside_an_empty_follower() -> Result<()> {
     cluster.stop(2)?;
     cluster.stop(1)?;
     fs::remove_dir_all(cluster.spec(2).data_dir())?;
-    for folder in fs::read_dir(bucket.path())? {
-        fs::remove_dir_all(folder?.path())?;
-    }
+    fs::remove_dir_all(bucket.path())?;
+    fs::create_dir(bucket.path())?;
     cluster.start_node(1)?;
     cluster.start_node(2)?;
     write(&cluster, TOPIC, 3_000..3_100)?;
