@@ -110,7 +110,7 @@ fn a_restore_lists_a_truncated_or_missing_chunk_and_a_partition_that_cannot_star
             None => fs::remove_file(&chunk)?,
         }
 
-        let (_, out, _) = bucket.try_restore(bucket.scratch("new"), &["--dry-run", "-o", "json"])?;
+        let (_, out, _) = bucket.try_restore(bucket.scratch(&format!("new-{size:?}")), &["--yes", "-o", "json"])?;
         let report = serde_json::from_str::<Value>(&out)?["bucket"].take();
         assert!(report["missing_records"].to_string().contains("orders-0 between offsets 0 and 35"), "{report}");
         assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
