@@ -1,15 +1,17 @@
 //! `millrace link create`, `alter`, `pause`, `resume` and `delete`.
 
 use clap::Args;
+use millrace_admin::links::{Link, LinkedTopic};
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, LinkProperty, link_action};
 use serde::Serialize;
 
+use super::comparison::{Comparison, Difference, SHORT_WAIT};
 use super::options::{LINKED, SettingOptions, SourceOptions};
 use super::requests::{alter, check_source, describe, describe_refreshed};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::output::Summary;
+use crate::output::{Summary, listed};
 use crate::terminal::{Destructive, DryRun};
 use crate::text::some;
 
@@ -147,6 +149,8 @@ impl Subcommand for Pause {
 }
 
 /// Continue a paused link, and let its failed copies compare with the source again.
+///
+/// On a link that is not paused, it also clears the warnings about records that the source deleted before their copy.
 #[derive(Debug, Args)]
 pub struct Resume {
     /// Name of the link
@@ -184,9 +188,12 @@ impl Subcommand for Delete {
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
         let client = cx.cluster().await?;
         let mut done = "deleted".to_owned();
+        let link = describe(client, &self.name).await?;
 
+        if link.topics.iter().any(LinkedTopic::is_promoted) && self.safety.shows_losses() {
+            self.confirm_differences(client, &link).await?;
+        }
         if self.delete_copies {
-            let link = describe(client, &self.name).await?;
             let copies: Vec<String> =
                 link.topics.into_iter().filter(|it| !it.is_promoted()).map(|it| it.name).collect();
             if !copies.is_empty() {
@@ -198,5 +205,20 @@ impl Subcommand for Delete {
 
         let request = AlterLinksRequest { is_forced: self.delete_copies, ..request(link_action::DELETE, &self.name) };
         apply(client, request, self.safety.only, &done).await
+    }
+}
+
+impl Delete {
+    async fn confirm_differences(&self, client: &Client, link: &Link) -> Result<(), Error> {
+        const MAX_LINES: usize = 10;
+
+        let comparison = Comparison::fetch(client, link, SHORT_WAIT).await?;
+        let differences = comparison.problems().chain(&comparison.left_behind).filter(|it| it.kind != "source");
+        let lines: Vec<String> = differences.take(MAX_LINES).map(Difference::text).collect();
+        if lines.is_empty() {
+            return Ok(());
+        }
+
+        self.safety.confirm(&format!("This deletes the only report of what was not copied, such as:{}", listed(lines)))
     }
 }

@@ -2,6 +2,8 @@
 
 mod change;
 mod check;
+mod comparison;
+mod move_group;
 mod options;
 mod promote;
 mod requests;
@@ -24,6 +26,7 @@ command_group! {
         Pause(change::Pause),
         Resume(change::Resume),
         Verify(verify::Verify),
+        MoveGroup(move_group::MoveGroup),
         Promote(promote::Promote),
         Delete(change::Delete),
     }

@@ -9,6 +9,7 @@ use millrace_admin::operation_requests::throttle_rate;
 use millrace_wire::extensions::LinkProperty;
 use regex::Regex;
 
+use super::comparison::Difference;
 use crate::connection::link_source;
 use crate::error::Error;
 use crate::units::plain_value;
@@ -115,8 +116,16 @@ impl TopicFilter {
     }
 
     pub fn select<'a>(&self, link: &'a Link) -> Vec<&'a LinkedTopic> {
-        let matches = |name: &str| self.is_all() || self.topics.iter().any(|pattern| pattern.is_match(name));
-        link.topics.iter().filter(|topic| matches(&topic.name)).collect()
+        link.topics.iter().filter(|topic| self.matches(&topic.name)).collect()
+    }
+
+    /// A difference without a topic concerns all.
+    pub fn concerns(&self, difference: &Difference) -> bool {
+        difference.topic.as_ref().is_none_or(|topic| self.matches(topic))
+    }
+
+    fn matches(&self, name: &str) -> bool {
+        self.is_all() || self.topics.iter().any(|pattern| pattern.is_match(name))
     }
 
     /// # Errors

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use millrace_admin::deadline::Deadline;
 use millrace_admin::links::{Link, LinkReport};
-use millrace_client::{BrokerClient, Client};
+use millrace_client::{Broker, BrokerClient, Client};
 use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, CheckLinkResponse, link_state};
 
 use crate::error::{Error, check};
@@ -15,7 +15,17 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A connection for requests that wait for the source.
 pub async fn patient_broker(client: &Client) -> Result<BrokerClient, Error> {
-    let brokers = client.brokers().await?;
+    first_responding(client, client.brokers().await?).await
+}
+
+/// As [`patient_broker`], to the link's coordinator if that responds.
+pub async fn coordinator(client: &Client, link: &Link) -> Result<BrokerClient, Error> {
+    let mut brokers = client.brokers().await?;
+    brokers.sort_by_key(|broker| Some(broker.id) != link.coordinator);
+    first_responding(client, brokers).await
+}
+
+async fn first_responding(client: &Client, brokers: Vec<Broker>) -> Result<BrokerClient, Error> {
     let timeout = client.config().request_timeout.max(SOURCE_TIMEOUT);
 
     let mut failure = Error::failed("the cluster has no active broker", "Run `millrace doctor` to find the cause.");

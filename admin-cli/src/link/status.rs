@@ -9,6 +9,7 @@ use millrace_client::Client;
 use millrace_wire::extensions::link_state;
 use serde::Serialize;
 
+use super::comparison::{Comparison, SHORT_WAIT};
 use super::options::LINKED;
 use super::requests::{describe, only_link, report};
 use crate::admin::findings::show;
@@ -75,7 +76,8 @@ impl Subcommand for List {
 
 /// Show a link's progress, and the lag and the errors of each topic.
 ///
-/// The lag counts offsets. -o json also has each partition. The exit code is 6 if something is not being copied.
+/// The lag counts offsets. -o json also has each partition, and each difference from the source.
+/// The exit code is 6 if something is not being copied.
 #[derive(Debug, Args)]
 pub struct Status {
     /// Name of the link [default: the only one]
@@ -88,6 +90,8 @@ pub struct Shown {
     link: Link,
     #[serde(flatten)]
     forecast: Forecast,
+    #[serde(flatten)]
+    comparison: Comparison,
 }
 
 /// Null unless the link is active and has lag.
@@ -117,6 +121,7 @@ impl Render for Shown {
             ("time left", self.forecast.remaining_ms.map(duration).into()),
         ]);
         page.section(&link.topics);
+        page.section(&self.comparison.left_behind);
 
         for finding in findings(link).iter().filter(|finding| finding.severity != Severity::Note) {
             show(finding, page);
@@ -144,7 +149,15 @@ impl Subcommand for Status {
             cx.warn(error);
         }
         let link = only_link(&mut report, self.name.as_deref().unwrap_or_default())?;
-        let shown = with_forecast(&client, link).await?;
+        let comparison = Comparison::fetch(&client, &link, SHORT_WAIT).await?;
+        if !comparison.is_fresh && link.state == link_state::ACTIVE {
+            let what =
+                format!("the comparison with the source takes more than {SHORT_WAIT:?}, so this is the last one");
+            cx.warn(&Error::failed(what, "If the time of the last refresh stays the same, check the source."));
+        }
+
+        let (link, forecast) = with_forecast(&client, describe(&client, &link.name).await?).await?;
+        let shown = Shown { link, forecast, comparison };
 
         if findings(&shown.link).iter().any(|finding| finding.severity == Severity::Problem) {
             cx.mark_unhealthy();
@@ -153,9 +166,9 @@ impl Subcommand for Status {
     }
 }
 
-async fn with_forecast(client: &Client, before: Link) -> Result<Shown, Error> {
+async fn with_forecast(client: &Client, before: Link) -> Result<(Link, Forecast), Error> {
     let Some(lag_before) = before.lag.filter(|lag| *lag > 0 && before.state == link_state::ACTIVE) else {
-        return Ok(Shown { link: before, forecast: Forecast::default() });
+        return Ok((before, Forecast::default()));
     };
 
     let began = Instant::now();
@@ -168,5 +181,5 @@ async fn with_forecast(client: &Client, before: Link) -> Result<Shown, Error> {
         bytes_per_second: Some(((link.copied_bytes - before.copied_bytes) as f64 / seconds) as u64),
         remaining_ms: falling.map(|lag| (lag as f64 / (lag_before - lag) as f64 * seconds * 1000.0) as i64),
     };
-    Ok(Shown { link, forecast })
+    Ok((link, forecast))
 }

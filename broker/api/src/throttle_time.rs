@@ -112,6 +112,7 @@ with_throttle_time!(
     AlterLinksResponse,
     CheckLinkResponse,
     ReadLinkResponse,
+    CompareLinkResponse,
     TakeOverBucketResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse,

@@ -1,4 +1,4 @@
-//! Documents: the state of the AWS front ends, as opaque text under a key, changed by compare-and-swap.
+//! Documents: the state of the AWS front ends and of links, as opaque text under a key, changed by compare-and-swap.
 //!
 //! A document may own a topic. Each is then deleted with the other, and only the document changes the topic's partitions.
 
@@ -31,6 +31,8 @@ pub const LEASE_TABLES_KEY: &str = "lease-tables";
 pub const MAPPING_KEY_PREFIX: &str = "lambda/";
 /// As above, for the state of its delivery.
 pub const MAPPING_PROGRESS_PREFIX: &str = "lambda-progress/";
+/// Followed by `<id>/<name>`, for the documents of a link. They are deleted with it.
+pub const LINK_KEY_PREFIX: &str = "link/";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

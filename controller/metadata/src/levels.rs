@@ -54,3 +54,6 @@ pub const BUCKET_LEASES: i16 = 19;
 /// The [`MILLRACE_VERSION`] level at which replicas report their local start offsets, and a topic stays tiered until
 /// those are equal.
 pub const LOCAL_STARTS: i16 = 20;
+
+/// The [`MILLRACE_VERSION`] level at which a link stores what it knows of its source: in documents, and with group offsets.
+pub const LINK_COMPARISONS: i16 = 21;

@@ -11,6 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::acl::Acl;
+use crate::document::LINK_KEY_PREFIX;
 use crate::ids::TopicId;
 use crate::quota::ClientQuota;
 use crate::topic_request::{ConfigOp, NewTopic};
@@ -19,7 +20,8 @@ use crate::topic_request::{ConfigOp, NewTopic};
 pub const PRODUCER_ID_SHIFT: i64 = 1 << 48;
 
 /// The stored leader epoch of a group offset that a link has copied. Clients see −1. In a commit, it leaves a higher
-/// offset alone if an application on this cluster has committed that.
+/// offset alone if an application on this cluster has committed that, and the source's has not changed since. With a
+/// negative offset, it deletes the offset of a group that is not in use here.
 pub const COPIED_OFFSET_EPOCH: i32 = -2;
 /// The same in a commit that replaces any offset, because the group has moved at the source.
 pub const MOVED_OFFSET_EPOCH: i32 = -3;
@@ -39,7 +41,7 @@ pub struct Link {
     pub created_ms: i64,
     pub state: LinkState,
     pub spec: LinkSpec,
-    /// The ACLs that this link has created. It deletes no others.
+    /// The ACLs that this link has created, or shares with another link. It deletes no others.
     pub acls: Vec<Acl>,
     /// The same for client quotas.
     pub quotas: Vec<ClientQuota>,
@@ -48,6 +50,11 @@ pub struct Link {
 }
 
 impl Link {
+    /// The keys of the link's documents start with this.
+    pub fn document_prefix(&self) -> String {
+        format!("{LINK_KEY_PREFIX}{}/", self.id)
+    }
+
     pub fn has_deleted(&self, topic: &str) -> bool {
         self.deleted_topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok()
     }
@@ -96,7 +103,7 @@ impl fmt::Debug for StoredCredentials {
 /// What a topic that a link has created knows of its source. Times are wall-clock time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TopicCopy {
-    /// The [`Link::id`].
+    /// The [`Link::id`]. A promoted topic outlasts its link.
     pub link: u64,
     /// Zero if the source has no topic ids.
     pub source_id: TopicId,
@@ -108,7 +115,7 @@ pub struct TopicCopy {
     pub reason: Option<String>,
     /// The copy began at this time, or has committed all that was stable at the source by then.
     pub caught_up_ms: i64,
-    /// The source's `delete.retention.ms`.
+    /// The source's lowest `delete.retention.ms` since then.
     pub tombstone_retention_ms: i64,
     /// By partition: one past the last copied offset. Empty until the topic is promoted.
     pub promoted_ends: Vec<i64>,
@@ -202,5 +209,9 @@ pub enum LinkCommand {
         version: i32,
         acls: Option<Vec<Acl>>,
         quotas: Option<Vec<ClientQuota>>,
+    },
+    /// Deletes a topic that the source has deleted, unless its promotion has begun.
+    DeleteCopy {
+        copy: CopyRef,
     },
 }

@@ -46,5 +46,6 @@ oneof! {
     Promote { topics, is_forced } <=> Promote(pb::PromoteCopies { topics, is_forced }),
     CancelPromotion { copies, reason } <=> CancelPromotion(pb::CancelPromotion { copies, reason }),
     FinishPromotion { copies } <=> FinishPromotion(pb::FinishPromotion { copies }),
+    DeleteCopy { copy } <=> DeleteCopy(pb::DeleteCopy { copy }),
     SetAccess { version, acls, quotas } <=> SetAccess(pb::SetLinkAccess { version, acls, quotas }),
 }

@@ -137,8 +137,12 @@ fn run_example(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
 }
 
 fn link_source() -> anyhow::Result<Broker> {
-    let source = Broker::start(&Spec::new(Peer::Millrace)?)?;
-    Conn::connect(source.spec.socket())?.create_and_wait("orders", 1, &[])?;
+    let source = Broker::start(&Spec::new(Peer::Millrace)?.set("offsets.topic.num.partitions", "1"))?;
+    let mut conn = Conn::connect(source.spec.socket())?;
+    conn.create_and_wait("orders", 1, &[])?;
+    millrace_tests::harness::proc::wait_for("a commit", std::time::Duration::from_secs(60), || {
+        Ok((conn.coordinator("billing").is_ok() && conn.commit("billing", "orders", 0)? == 0).then_some(()))
+    })?;
     Ok(source)
 }
 

@@ -1,11 +1,19 @@
 //! Links between two Millrace clusters. `link_kafka` has those with Apache Kafka as the source.
 
+mod acls;
 mod commands;
+mod compaction;
+mod cycles;
+mod differences;
 mod failures;
 mod features;
+mod fixture;
 mod former_leader;
+mod groups;
 mod partial;
+mod preparation;
 mod promotion;
+mod retention;
 mod security;
 
 use std::process::{Command, Output};

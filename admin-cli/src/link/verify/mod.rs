@@ -5,13 +5,16 @@ mod cursor;
 
 use clap::Args;
 use millrace_admin::links::{LinkedPartition, LinkedTopic};
+use millrace_client::Client;
 use millrace_metadata::config::list_items;
+use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action, link_state};
 use serde::Serialize;
 
 use self::compare::{Comparison, Outcome, Side};
 use self::cursor::{Cursor, Target};
+use super::comparison::{self, LONG_WAIT};
 use super::options::{LINKED, TopicFilter};
-use super::requests::{describe_refreshed, patient_broker};
+use super::requests::{alter, describe, describe_refreshed, patient_broker};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Progress, Render, Row};
@@ -19,7 +22,8 @@ use crate::output::{Cell, Columns, Page, Progress, Render, Row};
 /// Compare the copied records with the source's: offsets, timestamps, keys, values, headers and transactions.
 ///
 /// It reads both sides in full, the source through a broker with the link's credentials. Records that are not copied
-/// yet are counted, and are a difference only in a promoted topic. The exit code is 6 if there is a difference.
+/// yet are counted, and are a difference only in a promoted topic. It also lists the topics, groups, ACLs and quotas
+/// that are not copied. The exit code is 6 if there is a difference.
 #[derive(Debug, Args)]
 pub struct Verify {
     /// Name of the link
@@ -31,9 +35,11 @@ pub struct Verify {
 #[derive(Debug, Serialize)]
 pub struct Verified {
     link: String,
-    /// True if every partition was read, and none has a difference.
+    /// True if every partition was read, none has a difference, and there are no problems.
     equal: bool,
     partitions: Vec<VerifiedPartition>,
+    /// What else the link selects and does not copy.
+    problems: Vec<comparison::Difference>,
 }
 
 #[derive(Debug, Serialize)]
@@ -75,12 +81,16 @@ impl Row for VerifiedPartition {
 impl Render for Verified {
     fn page(&self, page: &mut Page) {
         page.rows(&self.partitions);
+        for problem in &self.problems {
+            problem.show(page);
+        }
         page.gap();
 
         let records: u64 = self.partitions.iter().map(|partition| partition.records).sum();
         let differences: u64 = self.partitions.iter().map(|partition| partition.differences).sum();
         let result = match differences {
             0 if self.equal => Cell::good(format!("{records} record(s) are equal")),
+            0 if !self.problems.is_empty() => Cell::bad("not everything is copied"),
             0 => Cell::bad("some partitions could not be compared"),
             _ => Cell::bad(format!("{differences} difference(s)")),
         };
@@ -99,44 +109,113 @@ impl Subcommand for Verify {
     async fn run(self, cx: &mut Cx) -> Result<Verified, Error> {
         let client = &cx.cluster().await?.clone();
         let link = describe_refreshed(client, &self.name).await?;
-        self.filter.check(&link)?;
-
-        let topics = self.filter.select(&link);
-        let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-        let policies = client.topic_config(&names, "cleanup.policy").await?;
-        let broker = &patient_broker(client).await?;
-
-        let count: usize = topics.iter().map(|topic| topic.partition_count as usize).sum();
-        let mut progress = Progress::items(count as u64, "partitions");
-        let mut partitions = Vec::new();
-
-        for topic in topics {
-            client.metadata(Some(std::slice::from_ref(&topic.name))).await?;
-            let is_compacted = policies.get(&topic.name).is_some_and(|policy| list_items(policy).contains(&"compact"));
-            if !topic.has_all_partitions() {
-                let what = format!("some partitions of {} have no leader", topic.name);
-                cx.report_error(&Error::failed(what, "Run `millrace doctor` to find the cause."));
-            }
-
-            for partition in &topic.partitions {
-                let target = Target { client, broker, topic: &topic.name, partition: partition.partition };
-                match verify(target, topic, partition, is_compacted).await {
-                    Ok(verified) => partitions.push(verified),
-                    Err(error) => {
-                        let what = format!("{}-{}: {}", topic.name, partition.partition, error.what());
-                        cx.report_error(&Error::failed(what, error.remedy()));
-                    }
-                }
-                progress.at(partitions.len() as u64);
-            }
+        let known = comparison::Comparison::fetch(client, &link, LONG_WAIT).await?;
+        let problems: Vec<_> = known.problems().filter(|problem| self.filter.concerns(problem)).cloned().collect();
+        let link = describe(client, &self.name).await?;
+        if problems.is_empty() {
+            self.filter.check(&link)?;
         }
 
-        let equal = partitions.len() == count && partitions.iter().all(|partition| partition.differences == 0);
+        let Compared { partitions, mut errors } =
+            compare_topics(client, &self.name, &self.filter.select(&link), &known).await?;
+        if link.state == link_state::PAUSED {
+            let what = "the link is paused, so new topics, groups and ACLs of the source are not compared";
+            cx.warn(&Error::failed(what, format!("Run `millrace link resume {}`.", self.name)));
+        } else if !known.is_fresh {
+            let what = format!("the topics, groups and ACLs were not compared within {LONG_WAIT:?}");
+            errors.push(Error::failed(what, "Run `millrace doctor` to find the cause."));
+        }
+        for error in &errors {
+            cx.report_error(error);
+        }
+
+        let equal = errors.is_empty() && problems.is_empty() && partitions.iter().all(|it| it.differences == 0);
         if !equal {
             cx.mark_unhealthy();
         }
-        Ok(Verified { link: self.name, equal, partitions })
+        Ok(Verified { link: self.name, equal, partitions, problems })
     }
+}
+
+#[derive(Default)]
+pub struct Compared {
+    partitions: Vec<VerifiedPartition>,
+    /// Of the partitions that could not be read.
+    errors: Vec<Error>,
+}
+
+impl Compared {
+    /// # Errors
+    /// The first partition that differs, or else one that could not be read.
+    pub fn require_equal(mut self) -> Result<(), Error> {
+        for VerifiedPartition { topic, partition, examples, .. } in &self.partitions {
+            if let Some(Difference { offset, what }) = examples.first() {
+                let what = format!("{topic}-{partition} differs from its source at offset {offset}: {what}");
+                return Err(Error::failed(
+                    what,
+                    "Delete that topic here to copy it again, or promote it alone with --topics and --force.",
+                ));
+            }
+        }
+        self.errors.pop().map_or(Ok(()), Err)
+    }
+}
+
+/// Compares the records, and tells the link where it need no longer doubt the keys.
+pub async fn compare_topics(
+    client: &Client,
+    link: &str,
+    topics: &[&LinkedTopic],
+    known: &comparison::Comparison,
+) -> Result<Compared, Error> {
+    let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+    let policies = client.topic_config(&names, "cleanup.policy").await?;
+    let broker = &patient_broker(client).await?;
+
+    let count: usize = topics.iter().map(|topic| topic.partition_count as usize).sum();
+    let mut progress = Progress::items(count as u64, "partitions");
+    let mut all = Compared::default();
+
+    for topic in topics {
+        client.metadata(Some(std::slice::from_ref(&topic.name))).await?;
+        let is_compacted = policies.get(&topic.name).is_some_and(|policy| list_items(policy).contains(&"compact"));
+        if !topic.has_all_partitions() {
+            let what = format!("some partitions of {} have no leader", topic.name);
+            all.errors.push(Error::failed(what, "Run `millrace doctor` to find the cause."));
+        }
+
+        let first = all.partitions.len();
+        for partition in &topic.partitions {
+            let target = Target { client, broker, topic: &topic.name, partition: partition.partition };
+            match verify(target, topic, partition, is_compacted).await {
+                Ok(verified) => all.partitions.push(verified),
+                Err(error) => {
+                    let what = format!("{}-{}: {}", topic.name, partition.partition, error.what());
+                    all.errors.push(Error::failed(what, error.remedy()));
+                }
+            }
+            progress.at(all.partitions.len() as u64);
+        }
+
+        if known.doubts_keys(&topic.name) {
+            all.errors.extend(confirm_keys(client, link, &topic.name, &all.partitions[first..]).await.err());
+        }
+    }
+    Ok(all)
+}
+
+async fn confirm_keys(client: &Client, link: &str, topic: &str, partitions: &[VerifiedPartition]) -> Result<(), Error> {
+    let equal = partitions.iter().filter(|partition| partition.differences == 0);
+    let ends = equal.map(|it| LinkProperty { key: it.partition.to_string(), value: Some(it.end_offset.to_string()) });
+
+    let request = AlterLinksRequest {
+        action: link_action::CONFIRM_KEYS,
+        name: link.to_owned(),
+        topics: vec![topic.to_owned()],
+        settings: ends.collect(),
+        ..Default::default()
+    };
+    alter(client, &request).await
 }
 
 async fn verify(

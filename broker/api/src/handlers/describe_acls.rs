@@ -2,6 +2,7 @@
 
 use std::future::ready;
 
+use millrace_link::origins;
 use millrace_metadata::acl::Acl;
 use millrace_metadata::error::ErrorCode;
 use millrace_wire::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
@@ -35,7 +36,11 @@ pub fn handle(
         None => failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT),
         Some(filter) => {
             let image = cx.node().image();
-            describe(image.acls().matching(&filter).into_iter().map(|acl| &**acl))
+            let mut response = describe(image.acls().matching(&filter).into_iter().map(|acl| &**acl));
+            if origins::are_requested(&request.unknown_tagged_fields) {
+                response.unknown_tagged_fields = origins::of_acls(&image);
+            }
+            response
         }
     }))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::ready;
 
+use millrace_link::origins;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::quota::{CLIENT_ID, EntityName, IP, QuotaEntity, QuotaLimits, USER};
 use millrace_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
@@ -25,8 +26,12 @@ pub fn handle(
         Ok(filter) => {
             let image = cx.broker.image();
             let matching = image.quotas().iter().filter(|(entity, _)| filter.matches(entity));
-            DescribeClientQuotasResponse::default()
-                .with_entries(Some(matching.map(|(entity, limits)| entry(entity, limits)).collect()))
+            let mut response = DescribeClientQuotasResponse::default()
+                .with_entries(Some(matching.map(|(entity, limits)| entry(entity, limits)).collect()));
+            if origins::are_requested(&request.unknown_tagged_fields) {
+                response.unknown_tagged_fields = origins::of_quotas(&image);
+            }
+            response
         }
         Err((code, reason)) => failed(code, &reason),
     };

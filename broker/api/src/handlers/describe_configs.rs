@@ -6,6 +6,7 @@ use millrace_config::alter::check_broker_id;
 use millrace_config::describe;
 use millrace_config::describe::{ConfigSource, Entry, Synonym};
 use millrace_core::Broker;
+use millrace_link::origins;
 use millrace_metadata::document::OPEN_SHARDS_CONFIG;
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
@@ -34,9 +35,13 @@ pub fn handle(
     if request.resources.iter().any(|r| ResourceKind::from_code(r.resource_type).is_none()) {
         return ready(Response::Send(refuse(&request, cx.version(), ErrorCode::InvalidRequest)));
     }
+    let image = cx.node().image();
     let mut response = DescribeConfigsResponse::default();
     for resource in &request.resources {
         response.results.push(describe(&cx, &request, resource));
+    }
+    if origins::are_requested(&request.unknown_tagged_fields) {
+        response.unknown_tagged_fields = origins::of_configs(&[image, cx.node().image()], &response.results);
     }
     ready(Response::Send(response))
 }

@@ -29,6 +29,7 @@ pub mod alter_share_group_offsets;
 pub mod alter_user_scram_credentials;
 pub(crate) mod backup;
 pub(crate) mod check_link;
+pub(crate) mod compare_link;
 pub mod consumer_group_describe;
 pub mod consumer_group_heartbeat;
 pub mod create_acls;

@@ -140,6 +140,7 @@ fn extension_api_errors_encode() {
     check(&DescribeLinksRequest::default(), describe_links::refuse);
     check(&AlterLinksRequest::default(), alter_links::refuse);
     check(&CheckLinkRequest::default(), check_link::refuse);
+    check(&CompareLinkRequest::default(), compare_link::refuse);
     check(&ReadLinkRequest::default(), read_link::refuse);
     check(&LeaseTablesRequest::default(), lease_tables::refuse);
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);

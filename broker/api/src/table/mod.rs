@@ -244,6 +244,7 @@ rows! {
     ReadLinkRequest => read_link, 0..=0, Authenticated, Rule::Each(&[(Alter, Cluster), (Read, Topic)]), LIGHT;
     TakeOverBucketRequest => take_over_bucket, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     DescribeRestoreRequest => describe_restore, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LIGHT;
+    CompareLinkRequest => compare_link, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
 }
 
 /// Strips the `Request` suffix.

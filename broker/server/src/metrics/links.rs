@@ -23,6 +23,14 @@ const PROBLEMS: Series = Series::gauge(
     "millrace_link_problems",
     "Problems with the source's topics, groups, ACLs and quotas. Only the link's coordinator reports more than 0.",
 );
+const COMPARISON_AGE: Series = Series::gauge(
+    "millrace_link_comparison_age_seconds",
+    "The time since an active link last compared this cluster with its source. Only its coordinator reports it.",
+);
+const LAG_TIME: Series = Series::gauge(
+    "millrace_link_lag_seconds",
+    "The age of the newest state of the source whose records are all copied. Only the coordinator of an active link reports it.",
+);
 const PAUSED: Series = Series::gauge("millrace_link_paused", "1 while the link is paused.");
 
 type Value = (Series, fn(&CopyDescription, &CopiedPartition) -> u64);
@@ -47,9 +55,24 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
         });
     };
     by_link(&PAUSED, &|link| (link.state == link_state::PAUSED).into());
-    by_link(&PROBLEMS, &|link| link.findings.iter().filter(|finding| finding.is_problem).count() as u64);
+    by_link(&PROBLEMS, &|link| {
+        let is_coordinator = link.coordinator == broker.replicas.node_id();
+        link.findings.iter().filter(|finding| finding.is_problem && is_coordinator).count() as u64
+    });
     by_link(&SILENCE, &|link| silence_ms(link, now_ms).unsigned_abs() / 1000);
     by_link(&BYTES, &|link| link.copied_bytes.unsigned_abs());
+
+    let times = broker.links().map(|links| links.times()).unwrap_or_default();
+    page.many(&COMPARISON_AGE, |out| {
+        for link in &times {
+            out.put(&[("link", &link.name)], age_seconds(link.compared_ms, now_ms));
+        }
+    });
+    page.many(&LAG_TIME, |out| {
+        for link in &times {
+            out.put(&[("link", &link.name)], age_seconds(link.copied_ms, now_ms));
+        }
+    });
 
     for (series, value) in &BY_TOPIC {
         page.many(series, |out| {
@@ -63,6 +86,10 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
             }
         });
     }
+}
+
+fn age_seconds(at_ms: i64, now_ms: i64) -> u64 {
+    (now_ms - at_ms).max(0).unsigned_abs() / 1000
 }
 
 /// Leaves out a partition that has never had a response, which counts as failing.

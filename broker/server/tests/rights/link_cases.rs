@@ -2,7 +2,9 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Operation, ResourceKind};
-use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, DescribeLinksRequest, ReadLinkRequest};
+use millrace_wire::extensions::{
+    AlterLinksRequest, CheckLinkRequest, CompareLinkRequest, DescribeLinksRequest, ReadLinkRequest,
+};
 
 use super::cases::{Case, Denial, Grant, TOPIC, case, cluster};
 
@@ -13,6 +15,7 @@ pub fn cases() -> Vec<Case> {
 
     vec![
         case(0, DescribeLinksRequest::default(), &[cluster(Operation::Describe)], denial),
+        case(0, CompareLinkRequest::default(), &[cluster(Operation::Describe)], denial),
         case(0, AlterLinksRequest::default(), &alter, denial),
         case(0, CheckLinkRequest::default(), &alter, denial),
         case(0, read, &[alter[0], Grant(Operation::Read, ResourceKind::Topic, TOPIC)], denial),

@@ -46,6 +46,9 @@ impl Finding {
 impl From<&LinkFinding> for Finding {
     fn from(found: &LinkFinding) -> Finding {
         let severity = if found.is_problem { Severity::Problem } else { Severity::Warning };
-        Finding::new(severity, &found.what, &found.remedy)
+        match found.remedy.split_once('\n') {
+            Some((remedy, command)) => Finding::new(severity, &found.what, remedy).command(command),
+            None => Finding::new(severity, &found.what, &found.remedy),
+        }
     }
 }

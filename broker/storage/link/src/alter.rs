@@ -2,36 +2,47 @@
 
 use std::collections::BTreeMap;
 
-use millrace_metadata::features::{self, LINKS};
-use millrace_metadata::link::{Link, LinkCommand, LinkSpec};
+use millrace_metadata::features::{self, LINK_COMPARISONS, LINKS};
+use millrace_metadata::link::{Link, LinkCommand, LinkSpec, LinkState};
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, TopicId};
 use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action};
 use millrace_wire::messages::MetadataResponse;
 
 use crate::error::LinkError;
 use crate::host::LinkHost;
-use crate::settings::LinkSettings;
+use crate::known_groups::{GROUPS, KnownGroups};
+use crate::settings::{LinkSettings, needs_documents};
 use crate::source::connection::SourceConnection;
 use crate::source::{self, credentials};
+use crate::{documents, gaps};
 
 pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Result<(), LinkError> {
     // Another broker may have served the request before this one.
     host.submit(Command::BARRIER).await?;
     let image = host.image();
     features::require(&image, LINKS, "Links")?;
+    // An earlier release would refuse to run the link.
+    if let Some(setting) = request.settings.iter().find(|it| it.value.is_some() && needs_documents(&it.key)) {
+        features::require(&image, LINK_COMPARISONS, &format!("Links with {}", setting.key))?;
+    }
 
     if request.action == link_action::CREATE {
         return create(host, request).await;
     }
 
-    let Some(link) = image.links().get(&request.name) else {
-        return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {}.", request.name)).into());
-    };
+    let link = image.links().get(&request.name).ok_or_else(|| no_link(&request.name))?;
     let validate_only = request.validate_only;
     let command = match request.action {
         link_action::ALTER => LinkCommand::Alter { version: link.version, spec: altered(host, link, request).await? },
         link_action::PAUSE => LinkCommand::Pause,
-        link_action::RESUME => LinkCommand::Resume,
+        link_action::RESUME => {
+            if link.state != LinkState::Paused && !validate_only {
+                gaps::acknowledge(host, link).await?;
+            }
+            LinkCommand::Resume
+        }
+        link_action::RETURN_GROUPS => return return_groups(host, link, &request).await,
+        link_action::CONFIRM_KEYS => return confirm_keys(host, link, &request).await,
         link_action::DELETE => LinkCommand::Delete { with_copies: request.is_forced },
         link_action::PROMOTE => {
             let topics = request.topics.iter().map(|name| copy_id(&image, link, name)).collect::<Result<_, _>>()?;
@@ -41,6 +52,45 @@ pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Re
     };
 
     Ok(host.change_link(link.id, command, validate_only).await?)
+}
+
+pub(crate) fn no_link(name: &str) -> ApiError {
+    ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {name}."))
+}
+
+async fn return_groups(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequest) -> Result<(), LinkError> {
+    let known: KnownGroups = documents::read(&host.image(), link, GROUPS)?;
+    if let Some(id) = request.topics.iter().find(|id| !known.moved.contains(*id) && !known.copied.contains_key(*id)) {
+        return Err(ApiError::new(ErrorCode::InvalidRequest, format!("The link has no group {id}.")).into());
+    }
+    if request.validate_only {
+        return Ok(());
+    }
+
+    documents::update(host, link, GROUPS, |known: &mut KnownGroups| {
+        for id in &request.topics {
+            known.moved.remove(id);
+        }
+    })
+    .await
+}
+
+async fn confirm_keys(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequest) -> Result<(), LinkError> {
+    let topic = copy_id(&host.image(), link, request.topics.first().map_or("", String::as_str))?;
+
+    for LinkProperty { key, value } in &request.settings {
+        let (Ok(index), Some(Ok(end))) = (key.parse(), value.as_deref().map(str::parse::<i64>)) else {
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "A partition or an offset is not a number.").into());
+        };
+
+        if !request.validate_only {
+            gaps::update(host, link, (topic, index), |gaps| {
+                gaps.unverified_end = gaps.unverified_end.filter(|it| *it > end)
+            })
+            .await?;
+        }
+    }
+    Ok(())
 }
 
 fn copy_id(image: &Image, link: &Link, name: &str) -> Result<TopicId, ApiError> {

@@ -10,19 +10,18 @@ use millrace_wire::extensions::{
     CopiedPartition, CopiedTransaction, CopyDescription, LinkDescription, LinkProperty, link_state,
 };
 
-use crate::context::{PartitionReport, Reports, coordinator};
+use crate::comparison::Comparison;
+use crate::differences;
+use crate::findings::summarize;
 use crate::host::LinkHost;
+use crate::reports::{CoordinatorReport, PartitionReport, Reports, coordinator};
+
+const MAX_FINDINGS: usize = 100;
 
 pub(crate) fn link(host: &dyn LinkHost, image: &Image, link: &Link, reports: &Reports) -> LinkDescription {
     let coordinator = coordinator(image, link).unwrap_or(-1);
-    let mut report = reports.coordinator.lock().clone().filter(|_| coordinator == host.id()).unwrap_or_default();
-    if link.spec.credentials.is_plain_text() {
-        report.findings.warning(
-            "",
-            "the settings for the source's TLS and authentication are stored unencrypted",
-            "Set secrets.keys.location on every broker. The link then encrypts them by itself.",
-        );
-    }
+    let CoordinatorReport { is_refreshed, comparison } = reports.report(image, link, host.id());
+    let differences = differences::all(image, link, &comparison);
 
     let state = match link.state {
         LinkState::Active => link_state::ACTIVE,
@@ -44,15 +43,25 @@ pub(crate) fn link(host: &dyn LinkHost, image: &Image, link: &Link, reports: &Re
             .collect(),
         copied_bytes: reports.copied_bytes.load(Ordering::Relaxed).cast_signed(),
         coordinator,
-        refreshed_ms: report.refreshed_ms.unwrap_or(-1),
-        groups: i32::try_from(report.groups).unwrap_or(i32::MAX),
-        active_groups: report.active_groups,
-        findings: report.findings.to_wire(),
-        topics: image.copies(link.id).map(|(local, copy)| topic(host, local, copy, reports)).collect(),
+        refreshed_ms: comparison.compared_ms.filter(|_| is_refreshed).unwrap_or(-1),
+        groups: i32::try_from(comparison.groups).unwrap_or(i32::MAX),
+        active_groups: comparison.active_groups.clone(),
+        findings: summarize(differences.iter().map(|(_, finding)| finding), MAX_FINDINGS),
+        topics: image
+            .copies(link.id)
+            .map(|(local, copy)| topic(host, link, local, copy, reports, &comparison))
+            .collect(),
     }
 }
 
-fn topic(host: &dyn LinkHost, topic: &TopicImage, copy: &TopicCopy, reports: &Reports) -> CopyDescription {
+fn topic(
+    host: &dyn LinkHost,
+    link: &Link,
+    topic: &TopicImage,
+    copy: &TopicCopy,
+    reports: &Reports,
+    comparison: &Comparison,
+) -> CopyDescription {
     let mut partitions = Vec::new();
     for (index, known) in (0..).zip(&topic.partitions).filter(|(_, known)| known.leader == host.id()) {
         let Ok(led) = host.replicas().partition_by_id(&topic.id, index) else { continue };
@@ -60,6 +69,11 @@ fn topic(host: &dyn LinkHost, topic: &TopicImage, copy: &TopicCopy, reports: &Re
         // The epoch comes first, so that the offsets are not older than it.
         if led.leader_epoch() == known.leader_epoch && led.is_leader() {
             let mut report = reports.partitions.lock().get(&led.key()).cloned().unwrap_or_default();
+            let is_fetching =
+                link.state == LinkState::Active && copy.state == CopyState::Copying && report.error.is_none();
+            if !is_fetching && report.source.is_none() {
+                report.source = comparison.source_ends(topic.id, index).zip(comparison.compared_ms);
+            }
             report.error.take_if(|_| copy.state != CopyState::Copying);
             let promoted_end_offset = copy.promoted_ends.get(index as usize).copied().unwrap_or(-1);
             partitions.push(CopiedPartition { promoted_end_offset, ..partition(&led, known.leader_epoch, report) });

@@ -37,3 +37,7 @@ impl From<LinkError> for ApiError {
         ApiError::new(code, error.to_string())
     }
 }
+
+pub(crate) fn code_of(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
+}

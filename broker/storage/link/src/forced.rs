@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::link::{CopyState, LinkCommand};
-use millrace_metadata::{Image, TopicId};
+use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 use millrace_tasks::blocking;
 use millrace_wire::extensions::CopiedPartition;
 use tokio::time::{sleep, timeout};
 
 use crate::context::{Context, copy_ref};
+use crate::left_behind::{self, copied_end};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -98,22 +99,29 @@ async fn finish(cx: &Context, image: &Image) -> bool {
     let ends = cx.local.ends(image, &cx.link).await;
 
     let mut copies = Vec::new();
+    let mut forced = Vec::new();
     for (topic, copy) in forcing {
         if let Some(partitions) = ends.committed(topic).filter(|partitions| partitions.iter().copied().all(is_stable)) {
-            copies.push((copy_ref(topic, copy), partitions.into_iter().map(copied_end).collect()));
+            copies.push((copy_ref(topic, copy), partitions.iter().copied().map(copied_end).collect()));
+            forced.push((&**topic, partitions));
         }
     }
 
-    if !copies.is_empty()
-        && let Err(error) = cx.submit(LinkCommand::FinishPromotion { copies }).await
-    {
+    if copies.is_empty() {
+        return true;
+    }
+
+    if let Err(error) = left_behind::store(cx, image, &forced).await {
+        tracing::error!(link = cx.link.name, %error, "failed to store what a forced promotion leaves behind");
+        // Metadata that is at its limit must not prevent a recovery from a disaster.
+        if ApiError::from(error).code != ErrorCode::PolicyViolation {
+            return true;
+        }
+    }
+    if let Err(error) = cx.submit(LinkCommand::FinishPromotion { copies }).await {
         tracing::warn!(link = cx.link.name, error = error.message, "failed to end a forced promotion; retrying");
     }
     true
-}
-
-fn copied_end(partition: &CopiedPartition) -> i64 {
-    partition.high_watermark - partition.aborted.len() as i64
 }
 
 fn is_stable(partition: &CopiedPartition) -> bool {

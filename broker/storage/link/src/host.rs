@@ -13,6 +13,11 @@ pub trait LinkHost: LocalBroker {
 
     fn settings(&self) -> HostSettings;
 
+    /// `offset.metadata.max.bytes`
+    fn offset_metadata_limit(&self) -> usize {
+        usize::MAX
+    }
+
     /// Wall-clock time.
     fn now_ms(&self) -> i64;
 }

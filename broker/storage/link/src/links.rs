@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
+use millrace_metadata::features::{self, LINK_COMPARISONS};
 use millrace_metadata::link::{Link, LinkState};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_tasks::restarting;
 use millrace_wire::extensions::{
-    AlterLinksRequest, CheckLinkRequest, CheckLinkResponse, DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
+    AlterLinksRequest, CheckLinkRequest, CheckLinkResponse, CompareLinkRequest, CompareLinkResponse,
+    DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse, link_action,
 };
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -17,10 +20,21 @@ use crate::context::Context;
 use crate::error::LinkError;
 use crate::host::LinkHost;
 use crate::source::{self, RECREATED, fetch};
-use crate::{alter, check, copy, describe, follow, forced};
+use crate::{alter, check, copy, describe, differences, follow, forced, left_behind};
 
 /// Of one response to [`ReadLinkRequest`].
 const READ_BYTES: i32 = 4 << 20;
+/// The longest wait of a request for a round of the coordinator.
+const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How current a link is, in wall-clock time. Both are the time of its creation at first.
+pub struct LinkTimes {
+    pub name: String,
+    /// When it last compared this cluster with the source.
+    pub compared_ms: i64,
+    /// The copies have the records that the source had at this time.
+    pub copied_ms: i64,
+}
 
 pub struct Links {
     host: Arc<dyn LinkHost>,
@@ -108,8 +122,67 @@ impl Links {
         }
     }
 
+    /// Of the active links that this broker coordinates.
+    pub fn times(&self) -> Vec<LinkTimes> {
+        let image = self.host.image();
+        let running = image.links().values().filter_map(|link| self.context(link.id));
+
+        let times = running.filter(|cx| cx.link.state == LinkState::Active && cx.is_coordinator(&image)).map(|cx| {
+            let comparison = cx.reports.report(&image, &cx.link, self.host.id()).comparison;
+            LinkTimes {
+                name: cx.link.name.clone(),
+                compared_ms: comparison.compared_ms.unwrap_or(cx.link.created_ms),
+                copied_ms: comparison.copied_ms.unwrap_or(cx.link.created_ms),
+            }
+        });
+        times.collect()
+    }
+
+    pub async fn compare(&self, request: &CompareLinkRequest) -> Result<CompareLinkResponse, LinkError> {
+        let cx = self.named(&request.name)?;
+        let limit = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)).min(ROUND_TIMEOUT);
+        let can_wait = !limit.is_zero() && cx.link.state != LinkState::Paused && cx.is_coordinator(&self.host.image());
+        let is_fresh = can_wait && cx.reports.requests.run(&[], limit).await.is_some();
+
+        let image = self.host.image();
+        let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
+        let comparison = cx.reports.report(&image, link, self.host.id()).comparison;
+        Ok(CompareLinkResponse {
+            is_fresh,
+            differences: differences::all(&image, link, &comparison).to_wire(),
+            left_behind: left_behind::read(&image, link)?.to_wire(),
+            ..Default::default()
+        })
+    }
+
     pub async fn alter(&self, request: AlterLinksRequest) -> Result<(), LinkError> {
+        if request.action == link_action::MOVE_GROUPS {
+            return Ok(self.move_groups(&request).await?);
+        }
         alter::apply(&*self.host, request).await
+    }
+
+    async fn move_groups(&self, request: &AlterLinksRequest) -> Result<(), ApiError> {
+        let image = self.host.image();
+        features::require(&image, LINK_COMPARISONS, "Moves of groups")?;
+
+        let cx = self.named(&request.name)?;
+        if cx.link.state == LinkState::Paused {
+            return Err(ApiError::new(ErrorCode::InvalidRequest, "The link is paused; resume it first."));
+        }
+        if !cx.is_coordinator(&image) {
+            return Err(ApiError::new(ErrorCode::OffsetNotAvailable, "Another broker coordinates the link."));
+        }
+        if request.validate_only {
+            return Ok(());
+        }
+
+        let result = cx.reports.requests.run(&request.topics, ROUND_TIMEOUT).await;
+        result.unwrap_or_else(|| Err(ApiError::new(ErrorCode::OffsetNotAvailable, "The source does not respond.")))
+    }
+
+    fn named(&self, name: &str) -> Result<Arc<Context>, ApiError> {
+        self.host.image().links().get(name).and_then(|link| self.context(link.id)).ok_or_else(|| alter::no_link(name))
     }
 
     pub async fn check(&self, request: CheckLinkRequest) -> Result<CheckLinkResponse, LinkError> {

@@ -23,10 +23,12 @@ const SYNC_QUOTAS: &str = "sync.quotas.enabled";
 const INTERVAL: &str = "refresh.topics.interval.seconds";
 const REPLICATION_FACTOR: &str = "replication.factor";
 const THROTTLE: &str = "throttle.bytes.per.second";
+const COMPARED_TOPICS: &str = "compare.keys.topics";
+const DELETE_MISSING: &str = "delete.missing.topics.after.seconds";
 /// Followed by a topic setting that every new copy gets.
 const TOPIC_CONFIG_PREFIX: &str = "topic.config.";
 
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 14] = [
     TOPICS,
     EXCLUDED_TOPICS,
     GROUPS,
@@ -39,6 +41,8 @@ const KEYS: [&str; 12] = [
     INTERVAL,
     REPLICATION_FACTOR,
     THROTTLE,
+    COMPARED_TOPICS,
+    DELETE_MISSING,
 ];
 
 /// The topic settings that describe the data. The others describe the cluster that stores it.
@@ -84,10 +88,16 @@ pub fn is_never_copied(topic: &str) -> bool {
     is_internal(topic) || SERVICE_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
 }
 
+pub(crate) fn needs_documents(setting: &str) -> bool {
+    matches!(setting, COMPARED_TOPICS | DELETE_MISSING)
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct LinkSettings {
     topics: Selection,
     groups: Selection,
+    compared_topics: RegexSet,
+    excluded_configs: RegexSet,
     /// The topic settings that a new copy takes from its source.
     pub copied_configs: Vec<&'static str>,
     pub topic_configs: BTreeMap<String, String>,
@@ -99,6 +109,8 @@ pub(crate) struct LinkSettings {
     pub replication_factor: Option<i16>,
     /// For each broker of this cluster.
     pub bytes_per_second: Option<u64>,
+    /// How long a copy stays after the source has deleted its topic. `None` keeps it.
+    pub missing_topic_retention_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone)]
@@ -144,6 +156,11 @@ impl LinkSettings {
             interval: Duration::from_secs(read.number(INTERVAL, 1..=3600)?.unwrap_or(DEFAULT_INTERVAL_SECONDS)),
             replication_factor: read.number(REPLICATION_FACTOR, 1..=i16::MAX as u64)?.map(|factor| factor as i16),
             bytes_per_second: read.number(THROTTLE, 0..=u64::MAX)?.filter(|rate| *rate > 0),
+            missing_topic_retention_ms: read
+                .number(DELETE_MISSING, 1..=u32::MAX.into())?
+                .map(|it| it.cast_signed() * 1000),
+            compared_topics: read.patterns(COMPARED_TOPICS, "")?,
+            excluded_configs,
         })
     }
 
@@ -153,6 +170,16 @@ impl LinkSettings {
 
     pub fn selects_group(&self, name: &str) -> bool {
         self.groups.contains(name)
+    }
+
+    /// Whether a copy that may have missed tombstones continues, and has its keys compared.
+    pub fn compares_keys(&self, topic: &str) -> bool {
+        self.compared_topics.is_match(topic)
+    }
+
+    /// For a setting of a topic or a group.
+    pub fn copies_config(&self, key: &str) -> bool {
+        !self.excluded_configs.is_match(key)
     }
 
     /// The topic settings that change with the source's.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millrace_client::name_of;
 use millrace_metadata::command::{ConfigOp, ConfigOpKind, NewTopic};
-use millrace_metadata::config::{TopicConfig, validate_topic};
+use millrace_metadata::config::{TopicConfig, check_consistency, validate_topic};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{ErrorCode, Image, NodeId};
 use millrace_wire::messages::metadata_response::MetadataResponseTopic;
@@ -16,6 +16,9 @@ use crate::source::configs::{SourceConfig, SourceConfigs};
 
 pub(crate) const NO_TOPIC_REMEDY: &str =
     "Check the patterns, and that the link's user may Describe the source's topics.";
+
+pub(crate) const MIN_ISR: &str = "min.insync.replicas";
+const TIERING_CONFIGS: [&str; 3] = ["remote.storage.enable", "local.retention.bytes", "local.retention.ms"];
 
 pub(crate) struct TopicPlanner<'a> {
     pub image: &'a Image,
@@ -37,11 +40,13 @@ pub(crate) fn config_of<'a>(
     match configs.get(topic)? {
         Ok(config) => return Some(config),
         Err(ErrorCode::UnknownTopicOrPartition) => {}
-        Err(code) => findings.problem(
-            topic,
-            format!("the source does not describe the topic's settings ({})", code.name()),
-            "Allow the link's user DescribeConfigs on the topic, or exclude the topic.",
-        ),
+        Err(code) => {
+            _ = findings.problem(
+                topic,
+                format!("the source does not describe the topic's settings ({})", code.name()),
+                "Allow the link's user DescribeConfigs on the topic, or exclude the topic.",
+            )
+        }
     }
     None
 }
@@ -66,10 +71,46 @@ impl TopicPlanner<'_> {
 
         let mut configs = self.overrides(name, config, &self.link.copied_configs, findings);
         configs.extend(self.link.topic_configs.clone());
+        self.add_min_isr(topic, config, &mut configs);
+        self.add_tiering(name, config, &mut configs, findings);
 
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let configs = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
         Some(NewTopic { configs, ..NewTopic::new(name, partitions, self.replication_factor(topic)) })
+    }
+
+    /// A new copy is as durable as its source, as far as its replicas allow.
+    fn add_min_isr(
+        &self,
+        topic: &MetadataResponseTopic,
+        config: &SourceConfig,
+        configs: &mut BTreeMap<String, String>,
+    ) {
+        let min_isr = config.resolve().min_insync_replicas.min(self.replication_factor(topic).into());
+
+        if min_isr > self.host.topic_defaults.0.min_insync_replicas && self.link.copies_config(MIN_ISR) {
+            configs.entry(MIN_ISR.to_owned()).or_insert_with(|| min_isr.to_string());
+        }
+    }
+
+    /// A tiered topic may be larger than the disks, so its copy is tiered if this cluster has a bucket.
+    fn add_tiering(
+        &self,
+        name: &str,
+        config: &SourceConfig,
+        configs: &mut BTreeMap<String, String>,
+        findings: &mut Findings,
+    ) {
+        if !config.resolve().remote.is_enabled || self.image.tiering().claim().is_none() {
+            return;
+        }
+
+        let keys: Vec<&str> = TIERING_CONFIGS.into_iter().filter(|key| self.link.copies_config(key)).collect();
+        let mut tiered = self.overrides(name, config, &keys, findings);
+        tiered.extend(configs.clone());
+        if check_consistency(&TopicConfig::resolve(&tiered, &self.host.topic_defaults)).is_ok() {
+            *configs = tiered;
+        }
     }
 
     /// The source's factor as far as there are brokers, and at least this cluster's default.
@@ -121,7 +162,7 @@ impl TopicPlanner<'_> {
 
             match validate_topic(topic, key, &source.value) {
                 Ok(()) => _ = overrides.insert(key.clone(), source.value.clone()),
-                Err(error) => findings.warning(
+                Err(error) => _ = findings.warning(
                     topic,
                     format!("{key} is not copied: {}", error.message),
                     "The copy uses this cluster's default. To choose another value, set the link's topic.config.NAME.",
@@ -165,7 +206,7 @@ mod tests {
 
             let set = ConfigOp { key: key.to_owned(), op: ConfigOpKind::Set, value: Some(value.to_owned()) };
             assert_eq!(changes, if is_copied { vec![set] } else { vec![] }, "{key}={value}");
-            assert_eq!(findings.to_wire().len(), finding_count, "{key}={value}");
+            assert_eq!(findings.0.len(), finding_count, "{key}={value}");
         }
     }
 }

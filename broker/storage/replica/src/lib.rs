@@ -10,6 +10,7 @@ mod commit_pause;
 mod compat;
 mod conditional_append;
 mod conflicts;
+mod copied_retention;
 pub mod copy;
 mod dir_moves;
 mod election_reports;

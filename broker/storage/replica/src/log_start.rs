@@ -158,7 +158,15 @@ impl Partition {
             }
         }
 
-        let new_start = self.log().retained_from(from..self.high_watermark(), retention, now_ms)?;
+        let mut new_start = self.log().retained_from(from..self.high_watermark(), retention, now_ms)?;
+        if new_start > self.log_start_offset() && self.is_copied(self.log_start_offset()) {
+            let kept_bytes = self.log().bytes_between(new_start, self.log_end_offset())?;
+            new_start = self.log().retained_from(from..new_start, self.copied_retention(kept_bytes), now_ms)?;
+            // Only a scan of the bucket can tell how much of it must stay.
+            if new_start == from && kept_bytes > 0 {
+                return Ok(false);
+            }
+        }
         if new_start <= self.log_start_offset() {
             return Ok(false);
         }

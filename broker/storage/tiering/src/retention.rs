@@ -12,6 +12,7 @@ use crate::objects::Objects;
 /// The prefix of a partition that may be deleted, as far as it is known.
 struct Scan {
     new_start: i64,
+    kept_bytes: u64,
     /// Bytes above `retention.bytes`, with those below the log start offset. Negative without that limit.
     excess_bytes: i64,
     expired_before_ms: i64,
@@ -22,6 +23,7 @@ impl Scan {
     fn new(start: i64, bytes: u64, retention: Retention, now_ms: i64) -> Scan {
         Scan {
             new_start: start,
+            kept_bytes: bytes,
             excess_bytes: if retention.bytes >= 0 { bytes.cast_signed() - retention.bytes } else { -1 },
             expired_before_ms: if retention.ms >= 0 { now_ms.saturating_sub(retention.ms) } else { i64::MIN },
         }
@@ -35,6 +37,7 @@ impl Scan {
         }
 
         self.excess_bytes = excess_bytes;
+        self.kept_bytes = self.kept_bytes.saturating_sub(bytes);
         self.new_start = self.new_start.max(end);
         true
     }
@@ -86,12 +89,17 @@ pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Res
     let root = objects.root(head.root).await?;
 
     let mut bytes = root.entries.iter().map(|entry| entry.bytes).sum();
-    if retention.bytes >= 0 {
+    let is_copied = partition.is_copied(head.start);
+    if retention.bytes >= 0 || is_copied {
         bytes += partition.log().bytes_between(head.end, partition.log_end_offset())?;
     }
 
     let mut scan = Scan::new(head.start, bytes, retention, now_ms);
-    let scanned = scan.run(objects, Cursor::new(&root.entries)).await;
+    let mut scanned = scan.run(objects, Cursor::new(&root.entries)).await;
+    if is_copied && scan.new_start > head.start {
+        scan = Scan::new(head.start, bytes, partition.copied_retention(scan.kept_bytes), now_ms);
+        scanned = scanned.and(scan.run(objects, Cursor::new(&root.entries)).await);
+    }
     // The settings may have changed while the bucket was slow.
     if scan.new_start > head.start && partition.is_leader() && partition.retention() == retention {
         partition.advance_start(scan.new_start)?;

@@ -86,6 +86,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
         LinkCommand::AddCopy { version: 1, topic, source_id: TopicId([8; 16]), tombstone_retention_ms: 4 },
         LinkCommand::UpdateCopy { copy: COPY, partitions: 2, configs, tombstone_retention_ms: 4 },
         LinkCommand::CaughtUp { copies: vec![COPY], at_ms: 5 },
+        LinkCommand::DeleteCopy { copy: COPY },
         LinkCommand::Fail { copy: COPY, reason: "why".into() },
         LinkCommand::Promote { topics: vec![COPY.topic], is_forced: true },
         LinkCommand::CancelPromotion { copies: vec![COPY], reason: "why".into() },

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_metadata::acl::Acl;
+use millrace_metadata::AclSet;
+use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::limits::LINK_ACLS_MAX;
-use millrace_metadata::link::Link;
+use millrace_metadata::link::{CopyState, Link};
 use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaValue};
-use millrace_metadata::{ApiError, Record};
+use millrace_metadata::{ApiError, ErrorCode, Image, Record};
 
 use crate::validation::limit_reached;
 use crate::{Draft, acls, quotas};
@@ -25,7 +26,9 @@ pub(super) fn follow(
 
     let mut changed = link.clone();
     if let Some(source) = acls {
-        changed.acls = follow_acls(draft, &link.acls, source)?;
+        let before = draft.image().acls().clone();
+        changed.acls = follow_acls(draft, link, source)?;
+        check_frozen_topics(draft.image(), link, &before)?;
     }
     if let Some(source) = quotas {
         changed.quotas = follow_quotas(draft, &link.quotas, source)?;
@@ -37,22 +40,62 @@ pub(super) fn follow(
     Ok(())
 }
 
-/// Returns the ACLs that the link owns afterwards.
-fn follow_acls(draft: &mut Draft, owned: &[Acl], source: &[Acl]) -> Result<Vec<Acl>, ApiError> {
-    let owned: BTreeSet<&Acl> = owned.iter().collect();
+/// Returns the ACLs that the link owns afterwards. One that several links copy stays until the last of them drops it.
+fn follow_acls(draft: &mut Draft, link: &Link, source: &[Acl]) -> Result<Vec<Acl>, ApiError> {
+    let links = draft.image().links().clone();
+    let shared: BTreeSet<&Acl> = links.values().filter(|it| it.id != link.id).flat_map(|it| &it.acls).collect();
+    let owned: BTreeSet<&Acl> = link.acls.iter().collect();
     let source: BTreeSet<&Acl> = source.iter().collect();
 
     for acl in owned.difference(&source) {
-        if draft.image().acls().contains(acl) {
+        if draft.image().acls().contains(acl) && !shared.contains(acl) {
             draft.push(Record::RemoveAcl(Box::new((*acl).clone())));
         }
     }
 
-    let copied: Vec<Acl> =
-        source.into_iter().filter(|acl| !draft.image().acls().contains(acl) || owned.contains(acl)).cloned().collect();
+    let copied = source
+        .into_iter()
+        .filter(|acl| !draft.image().acls().contains(acl) || owned.contains(acl) || shared.contains(acl));
+    let copied: Vec<Acl> = copied.cloned().collect();
     acls::create(draft, &copied).into_iter().collect::<Result<(), _>>()?;
 
     Ok(copied)
+}
+
+/// A promoted or failed copy keeps its rules. The command may have been decided while it was still copying.
+fn check_frozen_topics(image: &Image, link: &Link, before: &AclSet) -> Result<(), ApiError> {
+    let frozen =
+        image.copies(link.id).filter(|(_, copy)| !matches!(copy.state, CopyState::Copying | CopyState::Promoting));
+
+    for (topic, _) in frozen {
+        if rules_of(before, &topic.name) != rules_of(image.acls(), &topic.name) {
+            let why = format!("The copy of {} has ended, and keeps its ACLs.", topic.name);
+            return Err(ApiError::new(ErrorCode::InvalidUpdateVersion, why));
+        }
+    }
+    Ok(())
+}
+
+/// What the ACLs say about a topic, whatever their patterns are.
+fn rules_of<'a>(acls: &'a AclSet, topic: &str) -> BTreeSet<(&'a str, &'a str, Operation, Permission)> {
+    let prefixes = (1..=topic.len()).filter_map(|end| Some((Pattern::Prefixed, topic.get(..end)?)));
+
+    let mut rules = BTreeSet::new();
+    for (pattern, name) in prefixes.chain([(Pattern::Literal, topic), (Pattern::Literal, WILDCARD)]) {
+        let filter = AclFilter {
+            kind: Some(ResourceKind::Topic),
+            pattern: PatternFilter::Only(pattern),
+            name: Some(name.to_owned()),
+            principal: None,
+            host: None,
+            operation: None,
+            permission: None,
+        };
+        rules.extend(
+            acls.matching(&filter).into_iter().map(|it| (&*it.principal, &*it.host, it.operation, it.permission)),
+        );
+    }
+    rules
 }
 
 /// Returns the quotas that the link owns afterwards. One that was set to another value here is no longer its own.

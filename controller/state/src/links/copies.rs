@@ -134,6 +134,13 @@ pub(super) fn fail(draft: &mut Draft, wanted: CopyRef, reason: &str, wall_ms: i6
     Ok(())
 }
 
+pub(super) fn delete(draft: &mut Draft, wanted: CopyRef) -> Result<(), ApiError> {
+    find_in(draft, wanted, &[CopyState::Copying])?;
+
+    draft.push(Record::RemoveTopic { id: wanted.topic });
+    Ok(())
+}
+
 pub(super) fn retry_failed(draft: &mut Draft, link: &Link, wall_ms: i64) {
     for found in all_of(draft, link).into_iter().filter(|found| found.copy.state == CopyState::Failed) {
         store(draft, found.topic.id, found.in_state(CopyState::Copying, None, wall_ms));
@@ -195,12 +202,10 @@ pub(super) fn finish_promotion(
     Ok(())
 }
 
-/// Makes the promoted topics ordinary ones, before their link is deleted.
-pub(super) fn release(draft: &mut Draft, link: &Link, deletes_copies: bool) -> Result<(), ApiError> {
-    for Found { topic, copy } in all_of(draft, link) {
-        if !copy.is_read_only() {
-            draft.push(Record::TopicCopy { topic: topic.id, copy: None });
-        } else if deletes_copies {
+/// A promoted topic keeps its [`TopicCopy`], which the retention of its copied records and offsets needs.
+pub(super) fn delete_unpromoted(draft: &mut Draft, link: &Link, is_allowed: bool) -> Result<(), ApiError> {
+    for Found { topic, .. } in all_of(draft, link).into_iter().filter(|found| found.copy.is_read_only()) {
+        if is_allowed {
             draft.push(Record::RemoveTopic { id: topic.id });
         } else {
             let why = format!(

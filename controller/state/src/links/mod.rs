@@ -54,7 +54,9 @@ fn create(draft: &mut Draft, link: Link) -> Result<(), ApiError> {
         return Err(ApiError::new(ErrorCode::DuplicateResource, why));
     }
     if link.source_cluster_id == *image.cluster_id {
-        return Err(invalid_request("The source has this cluster's id; name the brokers of another cluster."));
+        return Err(invalid_request(
+            "The source has this cluster's id. Name the brokers of another cluster, or start this one empty with another cluster id.",
+        ));
     }
     if image.links().len() >= LINKS_MAX {
         return Err(limit_reached(format!("The limit of {LINKS_MAX} links is reached; delete one.")));
@@ -87,7 +89,8 @@ fn change(draft: &mut Draft, link: &Link, command: &LinkCommand, cx: &mut Cx<'_>
             copies::retry_failed(draft, link, cx.wall_ms);
         }
         LinkCommand::Delete { with_copies } => {
-            copies::release(draft, link, *with_copies)?;
+            copies::delete_unpromoted(draft, link, *with_copies)?;
+            delete_documents(draft, link);
             draft.push(Record::RemoveLink { name: link.name.clone() });
         }
         LinkCommand::AddCopy { version, topic, source_id, tombstone_retention_ms } => {
@@ -99,6 +102,7 @@ fn change(draft: &mut Draft, link: &Link, command: &LinkCommand, cx: &mut Cx<'_>
         }
         LinkCommand::CaughtUp { copies, at_ms } => copies::caught_up(draft, copies, *at_ms),
         LinkCommand::Fail { copy, reason } => copies::fail(draft, *copy, reason, cx.wall_ms)?,
+        LinkCommand::DeleteCopy { copy } => copies::delete(draft, *copy)?,
         LinkCommand::Promote { topics, is_forced } => copies::promote(draft, link, topics, *is_forced, cx.wall_ms)?,
         LinkCommand::CancelPromotion { copies, reason } => copies::cancel_promotion(draft, copies, reason, cx.wall_ms),
         LinkCommand::FinishPromotion { copies } => {
@@ -113,6 +117,15 @@ fn change(draft: &mut Draft, link: &Link, command: &LinkCommand, cx: &mut Cx<'_>
         }
     }
     Ok(())
+}
+
+fn delete_documents(draft: &mut Draft, link: &Link) {
+    let prefix = link.document_prefix();
+    let keys: Vec<String> = draft.image().documents().under(&prefix).map(|document| document.key.clone()).collect();
+
+    for key in keys {
+        draft.push(Record::RemoveDocument { key });
+    }
 }
 
 fn check_version(link: &Link, version: i32) -> Result<(), ApiError> {

@@ -44,6 +44,7 @@ fn offset(version: usize) -> OffsetValue {
         metadata: "mé".into(),
         commit_time_ms: 1_700_000_000_123,
         expire_time_ms: (version == 1).then_some(1_700_000_099_999),
+        source_offset: None,
         topic_id: TopicId::ZERO,
     }
 }
@@ -189,10 +190,10 @@ proptest! {
     #[test]
     fn offsets_round_trip(
         offset in any::<i64>(), leader_epoch in any::<i32>(), metadata in ".{0,200}",
-        commit_time_ms in any::<i64>(), id in any::<[u8; 16]>(),
+        commit_time_ms in any::<i64>(), id in any::<[u8; 16]>(), source_offset in proptest::option::of(0..i64::MAX),
     ) {
         let value = OffsetValue {
-            offset, leader_epoch, metadata, commit_time_ms, expire_time_ms: None, topic_id: TopicId(id),
+            offset, leader_epoch, metadata, commit_time_ms, expire_time_ms: None, topic_id: TopicId(id), source_offset,
         };
         let mut out = BytesMut::new();
         value.encode(&mut out);

@@ -1,35 +1,47 @@
 //! The offsets that a link copies from another cluster. Their leader epoch tells them from those of applications.
 
 use millrace_metadata::Image;
+use millrace_metadata::features::{LINK_COMPARISONS, MILLRACE_VERSION};
 use millrace_metadata::link::{COPIED_OFFSET_EPOCH, MOVED_OFFSET_EPOCH};
 
 use crate::records::OffsetValue;
-use crate::types::CommitPartition;
 
 const NO_EPOCH: i32 = -1;
 
-pub(super) fn is_from_link(commit: &CommitPartition) -> bool {
-    matches!(commit.leader_epoch, COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH)
+pub(super) fn is_from_link(leader_epoch: i32) -> bool {
+    matches!(leader_epoch, COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH)
 }
 
-/// The leader epoch to store for a commit. `None` drops the commit of a link: it is late, or it would make an
+/// What to store for a commit on a copy that has `current`. `None` drops the commit of a link, which would make an
 /// application that has moved to this cluster repeat records.
-pub(super) fn stored_epoch<'a>(
-    leader_epoch: i32,
-    offset: i64,
-    is_copy: bool,
-    committed: impl FnOnce() -> Option<&'a OffsetValue>,
-) -> Option<i32> {
-    match leader_epoch {
-        COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH if !is_copy => None,
-        COPIED_OFFSET_EPOCH if committed().is_some_and(|local| is_ahead(local, offset)) => None,
-        COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH => Some(COPIED_OFFSET_EPOCH),
-        own => Some(own),
+pub(super) fn merge(image: &Image, commit: OffsetValue, current: Option<&OffsetValue>) -> Option<OffsetValue> {
+    let stores_source = image.level(MILLRACE_VERSION) >= LINK_COMPARISONS;
+    let source_offset = current.and_then(last_copied).filter(|_| stores_source);
+    if !is_from_link(commit.leader_epoch) {
+        return Some(OffsetValue { source_offset, ..commit });
+    }
+
+    let has_moved = commit.leader_epoch == MOVED_OFFSET_EPOCH || source_offset.is_some_and(|it| it != commit.offset);
+    match current.filter(|local| !has_moved && is_ahead(local, commit.offset)) {
+        None => Some(OffsetValue { leader_epoch: COPIED_OFFSET_EPOCH, ..commit }),
+        Some(local) if stores_source && source_offset.is_none() => {
+            Some(OffsetValue { source_offset: Some(commit.offset), ..local.clone() })
+        }
+        Some(_) => None,
     }
 }
 
+/// Whether a link's commit of `offset` replaces a higher one of an application.
+pub(super) fn would_rewind(local: &OffsetValue, offset: i64) -> bool {
+    local.offset > offset && local.source_offset.is_some_and(|copied| copied != offset)
+}
+
+fn last_copied(value: &OffsetValue) -> Option<i64> {
+    if is_from_link(value.leader_epoch) { Some(value.offset) } else { value.source_offset }
+}
+
 fn is_ahead(local: &OffsetValue, offset: i64) -> bool {
-    local.leader_epoch != COPIED_OFFSET_EPOCH && local.offset >= offset
+    !is_from_link(local.leader_epoch) && local.offset >= offset
 }
 
 pub(super) fn visible_epoch(stored: i32) -> i32 {

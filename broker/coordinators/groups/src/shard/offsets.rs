@@ -80,8 +80,24 @@ impl<W: Waiters> Shard<W> {
         now: Now,
         out: &mut Effects<W>,
     ) -> Result<Vec<TopicResult>, ErrorCode> {
-        self.check_commit(&commit, now, out)?;
-        Ok(self.write_offsets(commit, now, out))
+        match self.check_commit(&commit, now, out) {
+            Ok(()) => Ok(self.write_offsets(commit, now, out)),
+            // It tells a link that the members may be a trial run, which must not decide where the group continues.
+            Err(_) if self.has_moved_on_both_sides(&commit) => Err(ErrorCode::OffsetOutOfRange),
+            Err(code) => Err(code),
+        }
+    }
+
+    fn has_moved_on_both_sides(&self, commit: &OffsetCommit) -> bool {
+        let Some(entry) = self.groups.get(&*commit.group_id) else { return false };
+
+        commit.topics.iter().any(|topic| {
+            let mut copied =
+                topic.partitions.iter().filter(|it| copied::is_from_link(it.leader_epoch) && it.offset >= 0);
+            copied.any(|it| {
+                entry.offsets.get(&topic.name, it.index).is_some_and(|local| copied::would_rewind(local, it.offset))
+            })
+        })
     }
 
     /// Writes the offsets of a valid commit. They stay pending if `out` names a transaction.
@@ -93,37 +109,51 @@ impl<W: Waiters> Shard<W> {
         let expire_time_ms = commit.retention_ms.map(|retention| now.wall_ms.saturating_add(retention));
         let group = &*commit.group_id;
         let mut response = Vec::with_capacity(commit.topics.len());
+        let mut is_unused = None;
 
         for topic in commit.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             // The handler may have checked the topic just before its offsets were removed.
             let is_deleted = is_deleted(&self.images.borrow(), &topic.name, topic.id);
-            let is_copy = topic.partitions.iter().any(copied::is_from_link)
-                && self.images.borrow().topic(&topic.name).is_some_and(|topic| topic.is_read_only());
+            let is_copy = is_copy(&self.images.borrow(), &topic.name);
             for CommitPartition { index, offset, leader_epoch, metadata } in topic.partitions {
                 if is_deleted {
                     partitions.push((index, ErrorCode::UnknownTopicOrPartition));
                     continue;
                 }
-                if self.is_metadata_too_large(&metadata) {
+                let is_from_link = copied::is_from_link(leader_epoch);
+                if self.is_metadata_too_large(&metadata, is_copy && is_from_link) {
                     partitions.push((index, ErrorCode::OffsetMetadataTooLarge));
                     continue;
                 }
 
                 partitions.push((index, ErrorCode::None));
-                let committed = || self.groups.get(group)?.offsets.get(&topic.name, index);
-                let Some(leader_epoch) = copied::stored_epoch(leader_epoch, offset, is_copy, committed) else {
+                // The commit of a link can arrive after the promotion.
+                if is_from_link && !is_copy {
                     continue;
-                };
+                }
+                if is_from_link && offset < 0 {
+                    if out.transaction.is_none()
+                        && *is_unused.get_or_insert_with(|| self.has_only_copied_offsets(group))
+                    {
+                        self.delete_offset(group, &topic.name, index, &mut out.records);
+                    }
+                    continue;
+                }
 
-                let value = OffsetValue {
+                let mut value = OffsetValue {
                     offset,
                     leader_epoch,
                     metadata,
                     commit_time_ms: now.wall_ms,
                     expire_time_ms,
                     topic_id: topic.id,
+                    source_offset: None,
                 };
+                if is_copy {
+                    let Some(merged) = self.merge_on_copy(group, &topic.name, index, value) else { continue };
+                    value = merged;
+                }
 
                 out.records.put(|buf| put_offset_key(buf, group, &topic.name, index), |buf| value.encode(buf));
                 match out.transaction {
@@ -139,9 +169,28 @@ impl<W: Waiters> Shard<W> {
         response
     }
 
-    fn is_metadata_too_large(&self, text: &str) -> bool {
+    fn merge_on_copy(&self, group: &str, topic: &str, index: i32, commit: OffsetValue) -> Option<OffsetValue> {
+        let entry = self.groups.get(group)?;
+        // A write would discard the offset that an application's transaction is about to commit.
+        if copied::is_from_link(commit.leader_epoch) && entry.pending.contains(topic, index) {
+            return None;
+        }
+        copied::merge(&self.images.borrow(), commit, entry.offsets.get(topic, index))
+    }
+
+    /// Whether no application has joined the group on this cluster, or committed for it.
+    fn has_only_copied_offsets(&self, group: &str) -> bool {
+        self.groups.get(group).is_some_and(|entry| {
+            matches!(&entry.group, Group::Classic(group) if group.protocol_type.is_none())
+                && entry.pending.is_empty()
+                && entry.offsets.iter().all(|(_, _, value)| copied::is_from_link(value.leader_epoch))
+        })
+    }
+
+    /// A link's source may have a higher limit.
+    fn is_metadata_too_large(&self, text: &str, is_copied: bool) -> bool {
         // Kafka counts UTF-16 code units.
-        let limit = self.settings.offset_metadata_max_bytes;
+        let limit = if is_copied { MAX_STRING } else { self.settings.offset_metadata_max_bytes };
         text.len() > MAX_STRING || text.len() > limit && text.encode_utf16().count() > limit
     }
 
@@ -411,6 +460,10 @@ fn find_offset<'a>(offsets: Option<&'a Offsets>, topic: &FetchTopic, index: i32)
 /// Whether the topic is gone, or another has its name. The empty image that precedes the first real one proves nothing.
 fn is_deleted(image: &Image, name: &str, id: TopicId) -> bool {
     !image.cluster_id.is_empty() && image.topic_id(name).is_none_or(|current| !same_topic(id, current))
+}
+
+fn is_copy(image: &Image, name: &str) -> bool {
+    image.topic(name).is_some_and(|topic| topic.is_read_only())
 }
 
 /// An unknown (zero) topic id matches any id.

@@ -1,6 +1,7 @@
 //! DescribeAcls, CreateAcls and DeleteAcls.
 
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind};
+use millrace_wire::extensions::TaggedFields;
 use millrace_wire::kp::protocol::StrBytes;
 use millrace_wire::messages::create_acls_request::AclCreation;
 use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
@@ -55,7 +56,17 @@ impl Client {
     /// # Errors
     /// `SECURITY_DISABLED` if the brokers have no authorizer.
     pub async fn describe_acls(&self, filter: &AclFilter) -> Result<Vec<Acl>, Error> {
+        Ok(self.describe_acls_with(filter, TaggedFields::new()).await?.0)
+    }
+
+    /// As [`Client::describe_acls`], with the tagged fields of the request and of the response.
+    pub async fn describe_acls_with(
+        &self,
+        filter: &AclFilter,
+        fields: TaggedFields,
+    ) -> Result<(Vec<Acl>, TaggedFields), Error> {
         let request = DescribeAclsRequest::default()
+            .with_unknown_tagged_fields(fields)
             .with_resource_type_filter(filter.kind.map_or(ANY, ResourceKind::code))
             .with_resource_name_filter(filter.name.as_deref().map(str_bytes))
             .with_pattern_type_filter(pattern_code(filter.pattern))
@@ -75,7 +86,7 @@ impl Client {
         }
 
         acls.sort();
-        Ok(acls)
+        Ok((acls, response.unknown_tagged_fields))
     }
 
     /// Returns one result per ACL. An ACL that already exists is not an error.

@@ -1,6 +1,7 @@
 //! Client quotas (KIP-546).
 
 use millrace_metadata::quota::{EntityName, QuotaEntity};
+use millrace_wire::extensions::TaggedFields;
 use millrace_wire::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use millrace_wire::messages::describe_client_quotas_request::ComponentData;
 use millrace_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
@@ -24,6 +25,15 @@ pub struct Quota {
 impl Client {
     /// The quotas of one entity, or of all, sorted by entity.
     pub async fn describe_quotas(&self, entity: Option<&QuotaEntity>) -> Result<Vec<Quota>, Error> {
+        Ok(self.describe_quotas_with(entity, TaggedFields::new()).await?.0)
+    }
+
+    /// As [`Client::describe_quotas`], with the tagged fields of the request and of the response.
+    pub async fn describe_quotas_with(
+        &self,
+        entity: Option<&QuotaEntity>,
+        fields: TaggedFields,
+    ) -> Result<(Vec<Quota>, TaggedFields), Error> {
         let component = |(kind, name): (&str, &EntityName)| {
             ComponentData::default()
                 .with_entity_type(str_bytes(kind))
@@ -32,7 +42,10 @@ impl Client {
         };
 
         let components = entity.map_or_else(Vec::new, |entity| entity.parts().into_iter().map(component).collect());
-        let request = DescribeClientQuotasRequest::default().with_components(components).with_strict(entity.is_some());
+        let request = DescribeClientQuotasRequest::default()
+            .with_components(components)
+            .with_strict(entity.is_some())
+            .with_unknown_tagged_fields(fields);
         let response = self.send(&request).await?;
         check("quotas", response.error_code, response.error_message.as_deref())?;
 
@@ -49,7 +62,7 @@ impl Client {
         }
 
         quotas.sort_by(|a, b| a.entity.cmp(&b.entity));
-        Ok(quotas)
+        Ok((quotas, response.unknown_tagged_fields))
     }
 
     /// Sets the limits that have a value and removes the others.

@@ -18,7 +18,7 @@ structure! {
         /// False for a warning.
         is_problem: bool,
         what: String,
-        /// What the operator can do.
+        /// What the operator can do. A second line has a command.
         remedy: String,
     }
 }
@@ -32,6 +32,12 @@ pub mod link_action {
     pub const DELETE: i8 = 4;
     /// Begins a promotion. [`super::DescribeLinksRequest`] shows its outcome.
     pub const PROMOTE: i8 = 5;
+    /// Copies the offsets of groups for the last time. Fails with `OFFSET_NOT_AVAILABLE` while one must wait.
+    pub const MOVE_GROUPS: i8 = 6;
+    /// Lets moved groups follow the source again.
+    pub const RETURN_GROUPS: i8 = 7;
+    /// Reports equal keys in one topic. Each setting has a partition, and the offset before which it was compared.
+    pub const CONFIRM_KEYS: i8 = 8;
 }
 
 structure! {
@@ -43,7 +49,7 @@ structure! {
         /// The source's address and security settings. They change only together; empty keeps them.
         connection: Vec<LinkProperty>,
         settings: Vec<LinkProperty>,
-        /// For `PROMOTE`.
+        /// The topics or groups of `PROMOTE` and the later actions.
         topics: Vec<String>,
         /// `PROMOTE` does not compare with the source, and `DELETE` also deletes the topics that are not promoted.
         is_forced: bool,
@@ -164,7 +170,7 @@ structure! {
         settings: Vec<LinkProperty>,
         /// What this broker has copied since it started.
         copied_bytes: i64,
-        /// The broker that follows the source's topics and groups. Only it reports the next four fields.
+        /// The broker that follows the source's topics and groups. The others report what it has stored.
         coordinator: i32,
         /// When it last began a round that saw all topics of the source.
         refreshed_ms: i64,
@@ -209,5 +215,60 @@ structure! {
         high_watermark: i64,
         /// Whole batches of format 2 below the last stable offset, with markers and aborted batches.
         records: Bytes,
+    }
+}
+
+structure! {
+    /// Asks a link's coordinator how this cluster differs from the source. Other brokers return the stored result.
+    CompareLinkRequest {
+        name: String,
+        /// How long to wait for a new comparison. The response has the last one after that.
+        max_wait_ms: i32,
+    }
+}
+
+structure! {
+    /// Something that the source has, and this cluster lacks or has differently.
+    LinkDifference {
+        /// `problem`, `warning`, or `note` for ordinary lag.
+        severity: String,
+        /// `source`, `topic`, `records`, `keys`, `group`, `settings`, `acl` or `quota`.
+        kind: String,
+        /// Empty if it concerns all of its kind.
+        name: String,
+        /// The copy that it concerns.
+        topic: Option<String>,
+        what: String,
+        remedy: String,
+        command: Option<String>,
+    }
+}
+
+structure! {
+    /// The response to [`CompareLinkRequest`].
+    CompareLinkResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        /// Whether the comparison began after the request had arrived.
+        is_fresh: bool,
+        differences: Vec<LinkDifference>,
+        /// The differences at the time of each forced promotion.
+        left_behind: Vec<LinkDifference>,
+    }
+}
+
+structure! {
+    /// The clusters through which links have copied an ACL, a quota, a topic or a group's settings.
+    CopyOrigin {
+        item: String,
+        cluster_ids: Vec<String>,
+    }
+}
+
+structure! {
+    /// A tagged field of the responses to DescribeAcls, DescribeClientQuotas and DescribeConfigs, if the request has
+    /// [`super::Details`]. It lets a link leave out what has come from its own cluster.
+    CopyOrigins {
+        origins: Vec<CopyOrigin>,
     }
 }

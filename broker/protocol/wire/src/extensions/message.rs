@@ -6,8 +6,8 @@ use bytes::Bytes;
 use millrace_schema::{Format, Reader, Value, structure};
 
 use super::links::{
-    AlterLinksRequest, AlterLinksResponse, CheckLinkRequest, CheckLinkResponse, DescribeLinksRequest,
-    DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
+    AlterLinksRequest, AlterLinksResponse, CheckLinkRequest, CheckLinkResponse, CompareLinkRequest,
+    CompareLinkResponse, CopyOrigins, DescribeLinksRequest, DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
 };
 use super::tiering::{
     DescribeRestoreRequest, DescribeRestoreResponse, DescribeTieringRequest, DescribeTieringResponse,
@@ -35,6 +35,7 @@ apis! {
     ReadLink: ReadLinkRequest => ReadLinkResponse, FIRST_KEY + 13, 0..=0, 0;
     TakeOverBucket: TakeOverBucketRequest => TakeOverBucketResponse, FIRST_KEY + 14, 0..=0, 0;
     DescribeRestore: DescribeRestoreRequest => DescribeRestoreResponse, FIRST_KEY + 15, 0..=0, 0;
+    CompareLink: CompareLinkRequest => CompareLinkResponse, FIRST_KEY + 16, 0..=0, 0;
 }
 
 structure! {
@@ -84,8 +85,8 @@ structure! {
 }
 
 structure! {
-    /// A tagged field of DescribeCluster and ListTransactions requests, which asks for [`QuorumSummary`] or
-    /// [`ListingCoverage`]. Other clients get Kafka's response, and cause no further work.
+    /// A tagged field of requests, which asks for [`QuorumSummary`], [`ListingCoverage`] or [`CopyOrigins`].
+    /// Other clients get Kafka's response, and cause no further work.
     Details {
         is_wanted: bool,
     }
@@ -115,6 +116,9 @@ structure! {
 /// Far from the tags that Kafka assigns.
 const TAG: i32 = FIRST_KEY as i32;
 const TAGGED: Format = Format { version: 0, flexible: true };
+
+/// The tagged fields of a message that Kafka does not define.
+pub type TaggedFields = BTreeMap<i32, Bytes>;
 
 /// An extension that travels as a tagged field of a Kafka message. Other clients ignore it.
 pub trait Tagged: Sized {
@@ -149,6 +153,7 @@ tagged! {
     Details: TAG;
     QuorumSummary: TAG;
     ListingCoverage: TAG;
+    CopyOrigins: TAG;
 }
 
 structure! {

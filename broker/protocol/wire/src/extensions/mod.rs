@@ -20,7 +20,7 @@ pub const TXN_TOPIC_ID_TAG: i32 = 20_000;
 /// Kafka's API keys, with headroom for future ones.
 const KAFKA_KEYS: usize = 128;
 /// Size of a table indexed by [`slot`].
-pub const SLOTS: usize = KAFKA_KEYS + 16;
+pub const SLOTS: usize = KAFKA_KEYS + 17;
 
 /// Maps an API key to a dense table index. `None` if the key is in neither range.
 pub const fn slot(api_key: i16) -> Option<usize> {
@@ -43,9 +43,9 @@ mod tests {
 
     #[test]
     fn every_api_has_a_unique_slot() {
-        let keys = (0..KAFKA_KEYS as i16).chain(FIRST_KEY..FIRST_KEY + 16);
+        let keys = (0..KAFKA_KEYS as i16).chain(FIRST_KEY..FIRST_KEY + 17);
         assert!(keys.enumerate().all(|(index, key)| slot(key) == Some(index)));
-        assert_eq!([-1, 128, 10_000, FIRST_KEY - 1, FIRST_KEY + 16, i16::MAX].map(slot), [None; 6]);
+        assert_eq!([-1, 128, 10_000, FIRST_KEY - 1, FIRST_KEY + 17, i16::MAX].map(slot), [None; 6]);
         let keys = [
             DescribeConfigurationsRequest::KEY,
             AlterConfigurationsRequest::KEY,
@@ -63,6 +63,7 @@ mod tests {
             ReadLinkRequest::KEY,
             TakeOverBucketRequest::KEY,
             DescribeRestoreRequest::KEY,
+            CompareLinkRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }

@@ -17,7 +17,11 @@ pub fn findings(link: &Link) -> Vec<Finding> {
     let about = |severity, what: &str, remedy: &str| {
         Finding::new(severity, visible(format!("link {}: {what}", link.name)), remedy)
     };
-    let mut all: Vec<Finding> = link.findings.iter().map(|it| about(it.severity, &it.what, &it.remedy)).collect();
+    let mut all: Vec<Finding> = link
+        .findings
+        .iter()
+        .map(|it| Finding { command: it.command.clone(), ..about(it.severity, &it.what, &it.remedy) })
+        .collect();
 
     let mut failed: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     let mut stuck: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -45,7 +49,17 @@ pub fn findings(link: &Link) -> Vec<Finding> {
     }
     if let Some((lag, percent)) = link.lag.zip(link.percent).filter(|(_, percent)| *percent < 99) {
         let what = format!("{percent}% is copied, and {lag} offsets remain");
-        all.push(about(Severity::Note, &what, "If the lag does not fall, raise the link's throttle.").command(&status));
+        all.push(about(Severity::Note, &what, lag_remedy(link)).command(&status));
     }
     all
+}
+
+fn lag_remedy(link: &Link) -> &'static str {
+    let mut partitions = link.topics.iter().flat_map(|topic| &topic.partitions);
+
+    if partitions.all(|partition| partition.source_stable_offset <= Some(partition.end_offset)) {
+        "They are copied once the source's open transactions have ended."
+    } else {
+        "If the lag does not fall, raise the link's throttle."
+    }
 }

@@ -1,60 +1,69 @@
 //! What the source has beside its topics: groups, ACLs, quotas and users.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_client::{Broker, Client};
-use millrace_metadata::acl::{Acl, Pattern, ResourceKind};
+use millrace_metadata::acl::{Acl, ResourceKind};
+use millrace_metadata::config::validate_group;
 use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::names::is_internal;
-use millrace_wire::messages::{DescribeUserScramCredentialsRequest, MetadataResponse};
 
+use crate::access::patterns::{names_one, prefix};
+use crate::access::scope::AclScope;
+use crate::access::text::{add_command, command, describe, flag};
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::follow::access::{AclScope, RIGHTS_REMEDY, names_one, source_acls, source_quotas};
-use crate::settings::LinkSettings;
-use crate::source::groups;
+use crate::group_offsets::Stability;
+use crate::source::access::{self, RIGHTS_REMEDY};
+use crate::source::group_settings;
+use crate::source::groups::{GroupReader, report_error};
+use crate::source::snapshot::Snapshot;
 use crate::topic_plan::TopicPlanner;
 
 /// Returns the number of groups whose offsets would be copied.
-pub(super) async fn check(
-    client: &Client,
-    metadata: &MetadataResponse,
-    planner: &TopicPlanner<'_>,
-    findings: &mut Findings,
-) -> usize {
+pub(super) async fn check(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findings: &mut Findings) -> usize {
     let settings = planner.link;
-    let scope = AclScope { image: planner.image, link: None, settings };
+    let acls = count_acls(snapshot, planner, findings).await;
+    check_access("ACLs", acls, settings.follows_acls, "Add --acls, or create them here yourself.", findings);
 
-    let acls = source_acls(client).await.map(|all| Vec::from_iter(all.into_iter().filter(|acl| scope.contains(acl))));
-    if settings.follows_acls
-        && let Ok(acls) = &acls
-    {
-        check_effect(acls, planner, findings);
-    }
-    check_access(
-        "ACLs",
-        acls.map(|acls| acls.len()),
-        settings.follows_acls,
-        "Add --acls, or create them here yourself.",
-        findings,
-    );
-
-    let quotas = source_quotas(client).await.map(|quotas| quotas.len());
+    let quotas = access::quotas(&snapshot.client, planner.image, findings).await.map(|(quotas, _)| quotas.len());
     check_access("quotas", quotas, settings.follows_quotas, "Add --quotas, or set them here yourself.", findings);
 
-    let users = client.send(&DescribeUserScramCredentialsRequest::default().with_users(None)).await;
-    for user in users.iter().flat_map(|response| &response.results) {
-        let remedy = "Create these users with `millrace user create`.";
-        findings.warning(&user.user, "no client can read a SCRAM user's password, so it is not copied", remedy);
+    for (user, credentials) in snapshot.client.describe_scram_users(None).await.unwrap_or_default() {
+        if planner.image.scram().iter().all(|(name, _)| *name != user) {
+            let mechanisms = credentials.keys().map(|mechanism| flag("mechanism", mechanism.name())).collect();
+            let what = "no client can read a SCRAM user's password, so it is not copied";
+            let remedy = "Create the user here. The command asks for the password.";
+            findings.warning(&user, what, remedy).with_command(command("user create", &[&user], mechanisms));
+        }
     }
 
-    if !settings.follows_offsets {
-        return 0;
+    count_groups(snapshot, planner, findings).await
+}
+
+async fn count_acls(
+    snapshot: &Snapshot,
+    planner: &TopicPlanner<'_>,
+    findings: &mut Findings,
+) -> Result<usize, LinkError> {
+    let Some((all, _)) = access::acls(&snapshot.client, planner.image).await? else { return Ok(0) };
+    let (selected, others) = AclScope { image: planner.image, link: None, settings: planner.link }.select(&all);
+    if !planner.link.follows_acls {
+        return Ok(selected.len());
     }
-    count_groups(client, metadata, settings, findings).await.unwrap_or_else(|error| {
-        findings.problem("", error, "Repair the source, or set sync.group.offsets.enabled=false.");
-        0
-    })
+
+    check_effect(&selected, planner, findings);
+    for acl in others.iter().filter(|acl| !planner.image.acls().contains(acl)) {
+        let what = if matches!(acl.kind, ResourceKind::Topic | ResourceKind::Group) {
+            "this ACL is not copied, because the link does not copy what it names"
+        } else {
+            "this ACL is not copied, so that the source's administrators and brokers do not control this cluster"
+        };
+        findings.warning(&describe(acl), what, "Add it if its user needs it here.").with_command(add_command(acl));
+    }
+
+    let remedy = "Copy those that you need from its server.properties to super.users on every node here.";
+    findings.warning("", "the source's super users need no ACLs, and are not copied", remedy);
+    Ok(selected.len())
 }
 
 /// Finds copied ACLs that would have no effect here, or an effect on other topics than the copies.
@@ -64,11 +73,8 @@ fn check_effect(acls: &[Acl], planner: &TopicPlanner<'_>, findings: &mut Finding
         findings.warning("", "this cluster has no authorizer, so the copied ACLs restrict nothing", remedy);
     }
 
-    let prefixes: BTreeSet<&str> = acls
-        .iter()
-        .filter(|acl| acl.kind == ResourceKind::Topic && !names_one(acl))
-        .map(|acl| if acl.pattern == Pattern::Literal { "" } else { acl.name.as_str() })
-        .collect();
+    let prefixes: BTreeSet<&str> =
+        acls.iter().filter(|acl| acl.kind == ResourceKind::Topic && !names_one(acl)).map(prefix).collect();
 
     for topic in planner.image.topics().filter(|topic| !is_internal(&topic.name) && has_prefix(&topic.name, &prefixes))
     {
@@ -99,36 +105,38 @@ fn check_access(
             let what = format!("the source has {count} {what}, and a link copies at most {LINK_ACLS_MAX}");
             findings.problem("", what, "Select fewer topics and groups, or create them here yourself.");
         }
-        Err(error) if is_requested => findings.problem("", error, RIGHTS_REMEDY),
+        Err(error) if is_requested => _ = findings.problem("", error, RIGHTS_REMEDY),
         Ok(_) | Err(_) => {}
     }
 }
 
-async fn count_groups(
-    client: &Client,
-    metadata: &MetadataResponse,
-    settings: &LinkSettings,
-    findings: &mut Findings,
-) -> Result<usize, LinkError> {
-    let mut count = 0;
+async fn count_groups(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findings: &mut Findings) -> usize {
+    const REMEDY: &str = "Repair the source, or set sync.group.offsets.enabled=false.";
 
-    for broker in metadata.brokers.iter().map(Broker::from) {
-        let mut listed = groups::list(client, &broker).await?;
-        listed.retain(|group| settings.selects_group(&group.id));
-        for group in listed.iter().filter(|group| group.is_share) {
-            let remedy = "Let it finish at the source, and set its start here with `millrace group reset-offsets`.";
-            findings.warning(&group.id, "the state of a share group is not copied", remedy);
-        }
+    let reader = GroupReader { client: &snapshot.client, settings: planner.link, stability: Stability::Committed };
+    let source = reader.read(&snapshot.metadata, BTreeMap::new()).await;
+    for error in source.failures {
+        findings.problem("", LinkError::Source(error), REMEDY);
+    }
+    for (id, code) in source.groups.iter().filter_map(|(id, group)| Some((id, group.offsets.error?))) {
+        report_error(id, code, findings);
+    }
 
-        let ids: Vec<&str> = listed.iter().filter(|group| !group.is_share).map(|group| group.id.as_str()).collect();
-        let coordinator = client.broker(&broker).connection().await?;
-        for (id, found) in ids.iter().zip(groups::offsets(&coordinator, &ids).await?) {
-            if found.error == Some(millrace_metadata::ErrorCode::GroupAuthorizationFailed) {
-                let remedy = "Allow the link's user Describe on the group, or exclude the group.";
-                findings.problem(id, "the source refuses the group's offsets", remedy);
+    let ids = source.groups.keys().cloned().collect();
+    match group_settings::read(snapshot, planner.image, planner.link, ids, findings).await {
+        Err(error) => _ = findings.problem("", error, REMEDY),
+        Ok((settings, _)) => {
+            for (id, values) in settings {
+                for error in values.iter().filter_map(|(key, value)| validate_group(key, value).err()) {
+                    findings.problem(&id, error.message, "Add the setting to the link's config.properties.exclude.");
+                }
             }
-            count += usize::from(found.offsets.iter().any(|offset| settings.selects_topic(&offset.topic)));
         }
     }
-    Ok(count)
+
+    source
+        .groups
+        .values()
+        .filter(|group| group.offsets.topics.keys().any(|topic| snapshot.named(topic).is_some()))
+        .count()
 }

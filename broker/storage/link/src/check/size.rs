@@ -1,27 +1,32 @@
 //! The size of the source's topics, and the rate at which this broker can read them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, name_of};
 use millrace_metadata::ErrorCode;
 use millrace_records::Batches;
 use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 use millrace_wire::messages::older::DescribeLogDirsRequest;
 use millrace_wire::messages::{MetadataRequest, MetadataResponse};
+use tokio::time::timeout;
 
 use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::host::LinkHost;
 use crate::local::Local;
 use crate::source::fetch;
+use crate::source::snapshot::Snapshot;
 
 /// The sample ends at the first of these limits.
 const SAMPLE_TIME: Duration = Duration::from_secs(2);
 const SAMPLE_BYTES: u64 = 128 << 20;
 const FETCH_BYTES: i32 = 4 << 20;
+/// For one read of the sample, which a quota can delay.
+const READ_TIMEOUT: Duration = Duration::from_secs(15);
+/// `ListOffsetsRequest.EARLIEST_LOCAL_TIMESTAMP`
+const EARLIEST_LOCAL: i64 = -4;
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// `AclOperation.READ` in a bit set of authorized operations.
 const READ: i32 = 1 << 3;
@@ -37,6 +42,16 @@ struct Sample {
     bytes: u64,
     offsets: i64,
     time: Duration,
+    /// Its bytes and offsets by topic.
+    topics: BTreeMap<String, (u64, i64)>,
+}
+
+impl Sample {
+    /// The bytes of so many offsets. A topic that was not read has the average of the others.
+    fn estimate(&self, topic: &str, length: i64) -> Option<i64> {
+        let (bytes, offsets) = self.topics.get(topic).copied().unwrap_or((self.bytes, self.offsets));
+        (length == 0 || offsets > 0).then(|| (length as f64 * bytes as f64 / offsets.max(1) as f64) as i64)
+    }
 }
 
 impl Size {
@@ -60,27 +75,24 @@ impl Size {
     }
 }
 
-pub(super) async fn measure(
-    client: &Client,
-    metadata: &MetadataResponse,
-    findings: &mut Findings,
-) -> Result<Size, LinkError> {
-    let starts = client.list_offsets(metadata, |_, _| true, EARLIEST).await?;
-    let stable = client.last_stable_offsets(metadata).await?;
-    let ends = client.list_offsets(metadata, |_, _| true, LATEST).await?;
+pub(super) async fn measure(snapshot: &Snapshot, findings: &mut Findings) -> Result<Size, LinkError> {
+    let Snapshot { client, metadata, .. } = snapshot;
 
     let mut lengths = Vec::new();
     for topic in &metadata.topics {
-        for partition in &topic.partitions {
-            let key = (name_of(topic).to_owned(), partition.partition_index);
-            match (starts.get(&key), stable.get(&key)) {
-                (Some(start), Some(end)) => lengths.push((end - start, topic, key.1)),
-                _ => findings.problem(&key.0, "a partition has no leader at the source", "Repair the source first."),
-            }
-            if stable.get(&key) < ends.get(&key) {
+        let name = name_of(topic);
+        for index in topic.partitions.iter().map(|partition| partition.partition_index) {
+            let Some(ends) = snapshot.ends.get(name, index) else {
+                let remedy = "Repair the source first. Every broker here must reach its advertised.listeners.";
+                findings.problem(name, "a partition has no leader at the source that responds", remedy);
+                continue;
+            };
+
+            lengths.push((ends.last_stable - ends.log_start, topic, index));
+            if ends.last_stable < ends.high_watermark {
                 let remedy = "If it stays open, find it with `millrace txn list` or kafka-transactions.sh.";
                 findings.warning(
-                    &key.0,
+                    name,
                     "a transaction is open, and the copy ends before it until it is decided",
                     remedy,
                 );
@@ -93,22 +105,35 @@ pub(super) async fn measure(
     let sample = sample(client, &lengths, findings).await;
 
     let stored = stored_bytes(client, metadata).await;
+    let local_starts = local_starts(snapshot).await;
     let mut topics: BTreeMap<String, i64> = BTreeMap::new();
     let mut is_known = true;
     for (length, topic, index) in lengths {
         let name = name_of(topic).to_owned();
-        let estimate = if sample.offsets > 0 {
-            Some((length as f64 * sample.bytes as f64 / sample.offsets as f64) as i64)
-        } else {
-            None
+        let key = (name.clone(), index);
+        let start = snapshot.ends.get(&name, index).map_or(0, |ends| ends.log_start);
+        let remote_length = local_starts.get(&key).map_or(0, |local_start| (local_start - start).max(0));
+
+        let bytes = match stored.get(&key) {
+            Some(on_disk) if length > 0 => sample.estimate(&name, remote_length).map(|remote| remote + on_disk),
+            _ => sample.estimate(&name, length),
         };
-        let bytes = if length == 0 { Some(0) } else { stored.get(&(name.clone(), index)).copied().or(estimate) };
 
         is_known &= bytes.is_some();
         *topics.entry(name).or_default() += bytes.unwrap_or(0);
     }
 
     Ok(Size { topics: is_known.then_some(topics), sample })
+}
+
+/// Where the disks of the tiered topics begin. The records before that are only in the source's bucket.
+async fn local_starts(snapshot: &Snapshot) -> Offsets {
+    let tiered =
+        snapshot.configs.iter().filter(|(_, config)| config.as_ref().is_ok_and(|it| it.resolve().remote.is_enabled));
+    let tiered: BTreeSet<&str> = tiered.map(|(name, _)| name.as_str()).collect();
+
+    let starts = snapshot.client.list_offsets(&snapshot.metadata, |name, _| tiered.contains(name), EARLIEST_LOCAL);
+    starts.await.unwrap_or_default()
 }
 
 async fn check_read_rights(
@@ -138,7 +163,12 @@ async fn sample(client: &Client, lengths: &[(i64, &MetadataResponseTopic, i32)],
         let mut offset = 0;
         while began.elapsed() < SAMPLE_TIME && sample.bytes < SAMPLE_BYTES {
             let sent = Instant::now();
-            let (records, ends) = match fetch::read(client, topic, *index, offset, FETCH_BYTES).await {
+            let Ok(read) = timeout(READ_TIMEOUT, fetch::read(client, topic, *index, offset, FETCH_BYTES)).await else {
+                let what = format!("the source returned no batch within {READ_TIMEOUT:?}");
+                findings.warning(name_of(topic), what, "Check the quota of the link's user there.");
+                break;
+            };
+            let (records, ends) = match read {
                 Ok(read) => read,
                 Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
                     let remedy = "Allow it Read, or exclude the topic.";
@@ -155,6 +185,10 @@ async fn sample(client: &Client, lengths: &[(i64, &MetadataResponseTopic, i32)],
             sample.bytes += bytes;
             sample.offsets += offset - from;
             sample.time += sent.elapsed();
+
+            let (topic_bytes, topic_offsets) = sample.topics.entry(name_of(topic).to_owned()).or_default();
+            *topic_bytes += bytes;
+            *topic_offsets += offset - from;
             if offset >= ends.last_stable {
                 break;
             }

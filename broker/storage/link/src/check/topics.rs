@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use millrace_client::name_of;
+use millrace_metadata::command::NewTopic;
 use millrace_metadata::config::{TopicConfig, check_consistency};
 use millrace_wire::messages::MetadataResponse;
 
 use crate::findings::Findings;
 use crate::source::configs::{SourceConfig, SourceConfigs};
 use crate::source::topic_id;
-use crate::topic_plan::{TopicPlanner, config_of, source_replicas};
+use crate::topic_plan::{MIN_ISR, TopicPlanner, config_of, source_replicas};
 
 /// A shorter `delete.retention.ms` would not outlast a restart.
 const MIN_TOMBSTONE_RETENTION_MS: i64 = 600_000;
@@ -63,8 +64,10 @@ pub(super) fn check(
         if let Err(why) = check_consistency(&copy) {
             findings.problem(name, why, "Change the link's topic.config settings.");
         }
-        check_settings(planner, name, config, &copy, findings);
-        check_tombstones(name, &config.resolve(), estimate_ms, findings);
+        check_settings(planner, &new, config, &copy, findings);
+        if !planner.link.compares_keys(name) {
+            check_tombstones(name, &config.resolve(), estimate_ms, findings);
+        }
 
         if !copy.remote.is_enabled {
             replicas.insert(name.to_owned(), new.replication_factor);
@@ -75,15 +78,15 @@ pub(super) fn check(
 
 fn check_settings(
     planner: &TopicPlanner<'_>,
-    topic: &str,
+    new: &NewTopic,
     config: &SourceConfig,
     copy: &TopicConfig,
     findings: &mut Findings,
 ) {
     const REMEDY: &str =
         "If the copy needs it, set it with `millrace topic alter`, or with the link's topic.config.NAME.";
-    const MIN_ISR: &str = "min.insync.replicas";
 
+    let topic = &new.name;
     let source_min_isr = config.resolve().min_insync_replicas;
     if source_min_isr > copy.min_insync_replicas {
         let what = format!("{MIN_ISR} is {source_min_isr} at the source, and {} here", copy.min_insync_replicas);
@@ -92,7 +95,7 @@ fn check_settings(
 
     for (key, _) in config.0.iter().filter(|(key, source)| source.is_override && *key != MIN_ISR) {
         let is_set =
-            planner.link.copied_configs.contains(&key.as_str()) || planner.link.topic_configs.contains_key(key);
+            planner.link.copied_configs.contains(&key.as_str()) || new.configs.iter().any(|(set, _)| set == key);
         if !is_set && !SOURCE_ONLY_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
             findings.warning(topic, format!("{key} is not copied"), REMEDY);
         }
@@ -105,6 +108,7 @@ fn check_tombstones(topic: &str, source: &TopicConfig, estimate_ms: Option<i64>,
     if source.cleanup_policy.compact && source.delete_retention_ms < needed_ms {
         let what =
             format!("the copy fails if it lags by more than delete.retention.ms, {} ms", source.delete_retention_ms);
-        findings.warning(topic, what, "Raise that setting at the source until the promotion.");
+        let remedy = "Raise that setting at the source first, or add the topic to the link's compare.keys.topics.";
+        findings.warning(topic, what, remedy);
     }
 }

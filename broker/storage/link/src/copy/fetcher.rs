@@ -12,11 +12,15 @@ use millrace_tasks::{Backoff, blocking};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
+use super::gaps;
+use super::quota::SourceQuota;
 use super::session::Session;
 use super::slot::Slot;
 use super::throttle::Throttle;
 use crate::context::Context;
-use crate::source::fetch::{self, FetchedPartition, SourcePartition, TopicKey};
+use crate::documents;
+use crate::gaps::FIRST_STARTS;
+use crate::source::fetch::{self, BEHIND_WAIT_MS, FetchedPartition, OVER_QUOTA, SourcePartition, TopicKey};
 use crate::source::leaders::{self, Unconfirmed};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
@@ -24,10 +28,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long the source may wait for records, and how long while a partition has other work due.
 const IDLE_WAIT_MS: i32 = 500;
 const BUSY_WAIT_MS: i32 = 50;
-/// While the source has records to return. Before 3.8, Kafka abandons a read from its bucket after this wait.
-const BEHIND_WAIT_MS: i32 = 10_000;
-/// The longest pause that the source's quota can impose at once.
-const MAX_THROTTLE: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub(super) struct Assigned {
@@ -54,6 +54,7 @@ pub(super) struct Fetcher {
     stale: Arc<Notify>,
     assignment: Assignment,
     session: Session,
+    quota: SourceQuota,
     /// The position of each partition in `assignment`, under both its topic's name and id.
     positions: HashMap<(TopicKey, i32), usize>,
 }
@@ -61,7 +62,16 @@ pub(super) struct Fetcher {
 impl Fetcher {
     pub fn new(cx: Arc<Context>, broker: BrokerClient, throttle: Arc<Throttle>, stale: Arc<Notify>) -> Fetcher {
         let assignment = Assignment::default();
-        Fetcher { cx, broker, throttle, stale, assignment, session: Session::default(), positions: HashMap::new() }
+        Fetcher {
+            cx,
+            broker,
+            throttle,
+            stale,
+            assignment,
+            session: Session::default(),
+            quota: SourceQuota::new(),
+            positions: HashMap::new(),
+        }
     }
 
     pub async fn run(mut self, mut assignments: watch::Receiver<Assignment>) {
@@ -127,23 +137,29 @@ impl Fetcher {
         let request = self
             .session
             .request(&wanted, self.throttle.partition_bytes())
-            .with_max_bytes(self.throttle.response_bytes)
+            .with_max_bytes(self.quota.limit(self.throttle.response_bytes))
             .with_max_wait_ms(max_wait_ms(&assignment, &wanted));
         let version = fetch::version(&connection, assignment.iter().all(|it| !it.source.topic_id.is_zero()))?;
 
         let requested_ms = self.cx.host.now_ms();
         let fetched = fetch::send(&connection, version, &request).await?;
-        if fetched.throttle_ms > 0 && fetched.partitions.is_empty() {
-            // The source's quota has emptied the response, which says nothing about the partitions.
+        let throttle_time = fetched.throttle_time();
+        if fetched.is_refused() {
             self.session.reset();
+            if self.quota.on_refusal(request.max_bytes) {
+                for assigned in assignment.iter() {
+                    assigned.slot.report_error(&OVER_QUOTA);
+                }
+            }
         } else {
+            self.quota.on_response();
             self.session.on_response(fetched.session_id);
             let unchanged = wanted.iter().map(|(_, position)| Some(((*position)?, Ok(SourceData::Unchanged))));
             self.apply(unchanged.collect(), fetched.partitions, requested_ms).await;
         }
 
-        if fetched.throttle_ms > 0 {
-            sleep(Duration::from_millis(fetched.throttle_ms.unsigned_abs().into()).min(MAX_THROTTLE)).await;
+        if !throttle_time.is_zero() {
+            sleep(throttle_time).await;
         }
         self.throttle.pay(fetched.bytes).await;
         Ok(())
@@ -162,8 +178,13 @@ impl Fetcher {
             self.stale.notify_one();
         }
 
+        let first_starts = documents::read(&self.cx.host.image(), &self.cx.link, FIRST_STARTS).unwrap_or_default();
         for (assigned, start) in waiting.into_iter().zip(starts) {
-            if let Err(failure) = assigned.slot.on_start(start) {
+            if let Ok(start) = start
+                && let Err(error) = gaps::record_deletion(&self.cx, &assigned.slot, start, &first_starts).await
+            {
+                assigned.slot.back_off(&error);
+            } else if let Err(failure) = assigned.slot.on_start(start) {
                 self.fail(assigned, &failure).await;
             }
         }
@@ -187,13 +208,20 @@ impl Fetcher {
         }
     }
 
-    /// Stops the copy, unless the records that are missing may be at another leader. The slot then tries again.
+    /// Stops the copy, unless the missing records may be at another leader or do no harm. The slot then tries again.
     async fn fail(&self, Assigned { slot, source }: &Assigned, failure: &CopyFailure) {
         if matches!(failure, CopyFailure::Truncated { .. })
             && let Err(cause) = self.confirm_leader(source).await
         {
             self.stale.notify_one();
             return slot.report_error(&cause);
+        }
+
+        if matches!(failure, CopyFailure::MissedTombstones { .. }) && !slot.allows_compaction() {
+            if let Err(error) = gaps::allow_compaction(&self.cx, slot).await {
+                slot.report_error(&error);
+            }
+            return;
         }
 
         slot.report_error(failure);

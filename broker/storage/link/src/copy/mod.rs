@@ -1,9 +1,12 @@
 //! Copies the partitions that this broker leads, with one fetcher for each broker of the source.
 
 mod fetcher;
+mod gaps;
+mod quota;
 mod session;
 mod slot;
 mod throttle;
+mod tombstones;
 
 use std::collections::{BTreeMap, HashMap};
 use std::panic::resume_unwind;
@@ -24,7 +27,8 @@ use self::fetcher::{Assigned, Assignment, Fetcher};
 use self::slot::Slot;
 use self::throttle::Throttle;
 use crate::context::{Context, copy_ref};
-use crate::source::fetch::{SourcePartition, code_of};
+use crate::error::code_of;
+use crate::source::fetch::SourcePartition;
 use crate::source::leaders::{self, Unconfirmed};
 use crate::source::{self, RECREATED};
 

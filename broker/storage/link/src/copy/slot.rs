@@ -13,6 +13,7 @@ use millrace_tasks::Backoff;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::tombstones::{Allowance, TombstoneRule};
 use crate::context::Context;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
@@ -30,6 +31,7 @@ pub(super) struct Slot {
 
 struct State {
     copier: Copier,
+    tombstones: TombstoneRule,
     source_epoch: i32,
     /// The log end offset before the last append. The next fetch waits until that is committed, which bounds memory.
     previous_end: i64,
@@ -43,6 +45,7 @@ impl Slot {
     pub fn new(cx: Arc<Context>, partition: Arc<Partition>, leader_epoch: i32, copy: CopyRef) -> Slot {
         let state = State {
             copier: Copier::new(partition.clone(), leader_epoch),
+            tombstones: TombstoneRule::new(partition.log_end_offset()),
             source_epoch: -1,
             previous_end: 0,
             is_stalled: false,
@@ -91,6 +94,23 @@ impl Slot {
     /// Whether the source's last response showed a stable record at or after `offset`.
     pub fn source_has(&self, offset: i64) -> bool {
         self.state.lock().copier.source().is_some_and(|source| source.last_stable > offset)
+    }
+
+    /// The source's last stable offset as of its last response.
+    pub fn source_end(&self) -> Option<i64> {
+        self.state.lock().copier.source().map(|source| source.last_stable)
+    }
+
+    pub fn is_first_copy(&self) -> bool {
+        self.state.lock().tombstones.is_first_copy()
+    }
+
+    pub fn allows_compaction(&self) -> bool {
+        self.state.lock().tombstones.allowance(self.partition.log_end_offset()).is_some()
+    }
+
+    pub fn allow_compaction(&self, allowance: Allowance) {
+        self.state.lock().tombstones.allow(allowance);
     }
 
     /// The wait for the append before the last one, unless that is committed or takes too long.
@@ -155,7 +175,8 @@ impl Slot {
         let end = self.partition.log_end_offset();
 
         let mut state = self.state.lock();
-        let mut applied = state.copier.on_fetch(position, data, window);
+        let retention_ms = state.tombstones.retention_ms(window.retention_ms, end);
+        let mut applied = state.copier.on_fetch(position, data, TombstoneWindow { retention_ms, ..window });
         if applied.is_ok() && follows_start {
             applied = state.copier.follow_start().map_err(CopyError::from);
         }
@@ -170,6 +191,9 @@ impl Slot {
             state.backoff.reset();
         }
         let source = state.copier.source();
+        if source.is_some_and(|source| self.partition.log_end_offset() >= source.last_stable) {
+            state.tombstones.on_caught_up();
+        }
         let missing_marker = state.copier.missing_marker();
         drop(state);
 
@@ -208,7 +232,7 @@ impl Slot {
         state.retry_at = Instant::now() + state.backoff.next_delay();
     }
 
-    fn back_off(&self, error: &dyn Display) {
+    pub fn back_off(&self, error: &dyn Display) {
         self.delay();
         self.report_error(error);
     }
@@ -231,6 +255,8 @@ impl Slot {
     }
 
     pub fn report_error(&self, error: &dyn Display) {
+        self.state.lock().tombstones.on_interruption();
+
         let error = error.to_string();
         let before = self.cx.reports.update(self.partition.key(), |report| report.error.replace(error.clone()));
 

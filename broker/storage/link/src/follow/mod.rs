@@ -1,38 +1,47 @@
-//! The coordinator of a link: follows the source's topics, settings, group offsets, ACLs and quotas in rounds, and
-//! performs planned promotions.
+//! The coordinator of a link: runs its rounds, and publishes and stores their comparisons.
 
-pub(crate) mod access;
-mod offsets;
-mod progress;
+mod acls;
+mod checkpoints;
+mod groups;
+mod missing;
+mod pass;
 mod promotion;
-mod snapshot;
+mod quotas;
+mod records;
+mod round;
 mod topics;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_metadata::link::{CopyState, LinkCommand, LinkSpec, LinkState};
-use millrace_metadata::{ErrorCode, Image};
-use tokio::time::{sleep, timeout};
+use millrace_metadata::link::{LinkCommand, LinkSpec, LinkState};
+use millrace_metadata::{ApiError, ErrorCode};
+use tokio::time::{Instant, sleep};
 
-use self::offsets::{OffsetSync, Pass};
-use self::progress::Checkpoints;
-use self::snapshot::Snapshot;
-use crate::context::{Context, CoordinatorReport};
+use self::groups::Goals;
+use self::promotion::promoting;
+use self::round::{Rounds, report_failure};
+use crate::comparison::{COMPARISON, Comparison, Kind};
+use crate::context::Context;
+use crate::documents;
 use crate::error::LinkError;
-use crate::findings::Findings;
+use crate::findings::summarize;
+use crate::reports::CoordinatorReport;
 use crate::source::credentials;
 
 /// The least time between two rounds.
 const MIN_PAUSE: Duration = Duration::from_millis(200);
-const SOURCE_REMEDY: &str = "The link retries by itself. Every broker here must reach the source's \
-    advertised.listeners. If the source's address or credentials have changed, run `millrace link alter`.";
+const MAX_LOGGED_PROBLEMS: usize = 100;
+/// Limits what comparisons add to the metadata log: for new offsets, and for new problems.
+const PROGRESS_BYTES_PER_MS: u128 = 2;
+const PROBLEM_BYTES_PER_MS: u128 = 200;
+/// An unchanged comparison is stored again after this long, for its times.
+const REWRITE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// What the rounds of one coordinator remember.
 #[derive(Default)]
-struct Memory {
-    offsets: OffsetSync,
-    checkpoints: Checkpoints,
+struct Coordinator {
+    rounds: Rounds,
+    stored: Option<(Instant, Arc<Comparison>)>,
 }
 
 /// Runs until it is dropped.
@@ -40,83 +49,107 @@ pub(crate) async fn run(cx: Arc<Context>) {
     let mut images = cx.host.images();
 
     while images.wait_for(|image| cx.is_coordinator(image)).await.is_ok() {
-        let mut memory = Memory::default();
+        let mut coordinator = Coordinator::default();
 
         while cx.is_coordinator(&cx.host.image()) {
-            coordinate(&cx, &mut memory).await;
+            coordinator.coordinate(&cx).await;
 
             sleep(MIN_PAUSE).await;
-            let due = images.wait_for(|image| !cx.is_coordinator(image) || is_promoting(&cx, image));
-            let _ = timeout(cx.settings.interval.saturating_sub(MIN_PAUSE), due).await.is_ok();
+            tokio::select! {
+                _ = images.wait_for(|image| !cx.is_coordinator(image) || !promoting(image, cx.link.id).is_empty()) => {}
+                () = cx.reports.requests.arrived() => {}
+                () = sleep(cx.settings.interval.saturating_sub(MIN_PAUSE)) => {}
+            }
         }
         *cx.reports.coordinator.lock() = None;
     }
 }
 
-fn is_promoting(cx: &Context, image: &Image) -> bool {
-    image.copies(cx.link.id).any(|(_, copy)| copy.state == CopyState::Promoting)
-}
+impl Coordinator {
+    async fn coordinate(&mut self, cx: &Context) {
+        let requests = cx.reports.requests.take();
+        let mut goals = Goals { moves: requests.iter().flat_map(|it| it.moves.clone()).collect(), ..Goals::default() };
+        let before = cx.reports.report(&cx.host.image(), &cx.link, cx.host.id());
+        let mut comparison = Comparison::clone(&before.comparison);
 
-async fn coordinate(cx: &Context, memory: &mut Memory) {
-    let before = cx.reports.coordinator.lock().clone().unwrap_or_default();
-    let mut report = CoordinatorReport { findings: Findings::default(), ..before.clone() };
+        comparison.differences.retain(|kind, _| kind != Kind::Source);
+        if let Err(error) = rotate_credentials(cx).await {
+            comparison.differences.of(Kind::Source).warning("", error, "Check secrets.keys.location on every broker.");
+        }
 
-    if let Err(error) = rotate_credentials(cx).await {
-        report.findings.warning("", error, "Check secrets.keys.location on every broker.");
-    }
-
-    match cx.link.state {
-        LinkState::Paused => {}
-        // The source may have been shut down for good.
-        LinkState::Promoted => {
-            if let Ok(snapshot) = Snapshot::take(cx).await {
-                topics::find_later_topics(cx, &snapshot, &mut report.findings);
-                let _ = progress::find_later_writes(cx, &snapshot, &mut report.findings).await;
+        let mut command = None;
+        if cx.link.state != LinkState::Paused {
+            match self.rounds.run(cx, &mut goals, &mut comparison).await {
+                Ok(decided) => command = decided,
+                // The source may have been shut down for good.
+                Err(_) if cx.link.state == LinkState::Promoted => {}
+                Err(error) => report_failure(&mut comparison, &error),
             }
         }
-        LinkState::Active => {
-            if let Err(error) = round(cx, memory, &mut report).await {
-                report.findings.problem("", error, SOURCE_REMEDY);
-            }
+
+        let comparison = publish(cx, &before, comparison);
+        // The next round tries again.
+        if let Err(error) = self.store(cx, &comparison).await {
+            tracing::warn!(link = cx.link.name, %error, "failed to store the comparison with the source");
+        }
+        for request in requests {
+            let mut results = request.moves.iter().map(|id| goals.move_results.get(id).cloned());
+            let _ = request.reply.send(results.try_for_each(|it| it.unwrap_or_else(|| Err(not_compared(&comparison)))));
+        }
+
+        // The end of a promotion can restart this task.
+        if let Some(command) = command
+            && let Err(error) = cx.submit(command).await
+        {
+            tracing::warn!(link = cx.link.name, error = error.message, "failed to end a promotion; retrying");
         }
     }
 
-    let known = before.findings.to_wire();
-    for finding in report.findings.to_wire().iter().filter(|finding| finding.is_problem && !known.contains(finding)) {
-        tracing::warn!(link = cx.link.name, problem = finding.what, "the link needs attention");
+    async fn store(&mut self, cx: &Context, comparison: &Arc<Comparison>) -> Result<(), LinkError> {
+        if self.is_due(cx, comparison) {
+            documents::update(&*cx.host, &cx.link, COMPARISON, |stored| *stored = Comparison::clone(comparison))
+                .await?;
+            self.stored = Some((Instant::now(), comparison.clone()));
+        }
+        Ok(())
     }
-    *cx.reports.coordinator.lock() = Some(report);
-}
 
-/// A step that fails does not keep the later ones from running, unless they depend on it.
-async fn round(cx: &Context, memory: &mut Memory, report: &mut CoordinatorReport) -> Result<(), LinkError> {
-    let began_ms = cx.host.now_ms();
-    let snapshot = Snapshot::take(cx).await?;
-    topics::follow(cx, &snapshot, &mut report.findings).await?;
-    report.refreshed_ms = Some(began_ms);
+    fn is_due(&self, cx: &Context, comparison: &Comparison) -> bool {
+        let image = cx.host.image();
+        let document = image.documents().get(&documents::key(&cx.link, COMPARISON));
+        let Some(((at, stored), document)) = self.stored.as_ref().zip(document) else { return true };
 
-    let image = cx.host.image();
-    let ends = cx.local.ends(&image, &cx.link).await;
-    let pass = Pass { cx, image: &image, snapshot: &snapshot, ends: &ends };
-
-    let steps = [
-        memory.checkpoints.advance(cx, &image, &snapshot, &ends).await,
-        progress::find_later_writes(cx, &snapshot, &mut report.findings).await,
-        access::follow_acls(cx, &snapshot.client).await,
-        access::follow_quotas(cx, &snapshot.client).await,
-        if is_promoting(cx, &image) {
-            promotion::advance(&pass, &mut memory.offsets, report).await
+        let bytes_per_ms = if stored.differences.problems().ne(comparison.differences.problems()) {
+            PROBLEM_BYTES_PER_MS
+        } else if stored.differences != comparison.differences || stored.ends != comparison.ends {
+            PROGRESS_BYTES_PER_MS
         } else {
-            memory.offsets.copy(&pass, report).await.map(drop)
-        },
-    ];
-
-    for error in steps.into_iter().filter_map(Result::err) {
-        let lacks_rights =
-            matches!(&error, LinkError::Source(it) if it.code() == Some(ErrorCode::ClusterAuthorizationFailed));
-        report.findings.problem("", error, if lacks_rights { access::RIGHTS_REMEDY } else { SOURCE_REMEDY });
+            return at.elapsed() >= REWRITE_INTERVAL;
+        };
+        at.elapsed().as_millis() * bytes_per_ms >= document.value.len() as u128
     }
-    Ok(())
+}
+
+fn publish(cx: &Context, before: &CoordinatorReport, mut comparison: Comparison) -> Arc<Comparison> {
+    comparison.differences.truncate();
+    let [known, problems] = [&*before.comparison, &comparison]
+        .map(|it| summarize(it.differences.problems().map(|(_, finding)| finding), MAX_LOGGED_PROBLEMS));
+    for problem in problems.iter().filter(|problem| !known.contains(problem)) {
+        tracing::warn!(link = cx.link.name, problem = problem.what, "the link needs attention");
+    }
+
+    let is_refreshed = before.is_refreshed || comparison.compared_ms != before.comparison.compared_ms;
+    let comparison = Arc::new(comparison);
+    *cx.reports.coordinator.lock() = Some(CoordinatorReport { is_refreshed, comparison: comparison.clone() });
+    comparison
+}
+
+fn not_compared(comparison: &Comparison) -> ApiError {
+    let cause = comparison.differences.problems().next().map(|(_, finding)| finding.text());
+    ApiError::new(
+        ErrorCode::OffsetNotAvailable,
+        cause.unwrap_or_else(|| "The link does not read the source.".to_owned()),
+    )
 }
 
 async fn rotate_credentials(cx: &Context) -> Result<(), LinkError> {

@@ -1,38 +1,60 @@
 //! Creates the copies of new topics, and follows partition counts and settings.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use futures::{StreamExt, stream};
 use millrace_client::name_of;
 use millrace_metadata::link::{CopyState, LinkCommand};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
-use super::snapshot::Snapshot;
+use super::{acls, missing};
 use crate::context::{Context, copy_ref};
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::source;
-use crate::source::configs::{self, SourceConfig};
+use crate::gaps::{FIRST_STARTS, FirstStarts};
+use crate::source::configs::SourceConfig;
+use crate::source::snapshot::Snapshot;
 use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner, config_of};
+use crate::{documents, origins, source};
 
 /// The controller commits concurrent commands together.
 const CONCURRENT_COMMANDS: usize = 64;
 
 /// Fails if a topic may be missing for a reason that another round can overcome.
-pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, findings: &mut Findings) -> Result<(), LinkError> {
-    let names: Vec<&str> = snapshot.metadata.topics.iter().map(name_of).collect();
-    let configs = configs::describe(&snapshot.client, &names).await?;
-
-    if names.is_empty() {
+pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, has_acls: bool) -> Result<Findings, LinkError> {
+    let mut findings = Findings::default();
+    if snapshot.metadata.topics.is_empty() {
         findings.warning("", "the source shows no topic that the link selects", NO_TOPIC_REMEDY);
     }
 
     let image = cx.host.image();
+    let stored = store_sources(cx, &image, snapshot).await;
+    let exposed = if has_acls && cx.settings.follows_acls {
+        BTreeSet::new()
+    } else {
+        acls::exposed_topics(cx, &image, snapshot).await
+    };
+    note_stopped_copies(cx, &image, snapshot, &mut findings);
+
     let planner = TopicPlanner { image: &image, host: &cx.host.settings(), link: &cx.settings };
     let mut commands = Vec::new();
     for topic in snapshot.metadata.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let name = name_of(topic);
-        if let Some(config) = config_of(&configs, name, findings) {
-            commands.extend(decide(cx, &planner, topic, config, findings).map(|command| submit(cx, name, command)));
+        if exposed.contains(name) {
+            let what = "not copied yet, because a copied ACL opens it, and the source's denials are not here";
+            findings.problem(
+                name,
+                what,
+                "Add --acls to the link, and allow its user Describe on the source's cluster.",
+            );
+        } else if let Err(error) = &stored
+            && image.topic(name).is_none()
+        {
+            findings.problem(name, format!("not copied yet: {error}"), "The link retries by itself.");
+        } else if let Some(config) = config_of(&snapshot.configs, name, &mut findings) {
+            commands
+                .extend(decide(cx, &planner, topic, config, &mut findings).map(|command| submit(cx, name, command)));
         }
     }
 
@@ -42,26 +64,68 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, findings: &mut Fin
             ErrorCode::RequestTimedOut | ErrorCode::NotController => return Err(error.into()),
             // Another coordinator or an administrator was first.
             ErrorCode::InvalidUpdateVersion | ErrorCode::TopicAlreadyExists => {}
-            _ => findings.problem(
-                name,
-                format!("this cluster refuses the copy or its change: {}", error.message),
-                "Change the link's settings with `millrace link alter`, or exclude the topic.",
-            ),
+            _ => {
+                _ = findings.problem(
+                    name,
+                    format!("this cluster refuses the copy or its change: {}", error.message),
+                    "Change the link's settings with `millrace link alter`, or exclude the topic.",
+                )
+            }
         }
     }
-    Ok(())
+    Ok(findings)
 }
 
-/// Finds the topics that the source has gained since the whole link was promoted.
-pub(super) fn find_later_topics(cx: &Context, snapshot: &Snapshot, findings: &mut Findings) {
-    let image = cx.host.image();
+/// Stores where the topics come from and where their logs start, before their copies are created.
+async fn store_sources(cx: &Context, image: &Image, snapshot: &Snapshot) -> Result<(), LinkError> {
+    missing::record(cx, image, snapshot).await?;
 
-    for name in snapshot.metadata.topics.iter().map(name_of) {
-        if image.topic(name).is_none() && !was_deleted(cx, &image, name) {
+    let missing = image.copies(cx.link.id).filter(|(topic, _)| snapshot.source_of(topic).is_none());
+    let outdated = missing.map(|(topic, _)| topic.name.to_string()).collect();
+    snapshot.origins.store(&*cx.host, &cx.link, origins::TOPICS, outdated).await?;
+
+    documents::update(&*cx.host, &cx.link, FIRST_STARTS, |stored: &mut FirstStarts| {
+        stored.retain(|name, _| image.topic(name).is_some_and(|topic| topic.is_read_only()));
+
+        for name in snapshot.metadata.topics.iter().map(name_of) {
+            let starts = snapshot.ends.of_topic(name).map(|(index, ends)| (index, ends.log_start));
+            let starts: BTreeMap<i32, i64> = starts.filter(|(_, start)| *start > 0).collect();
+            if !starts.is_empty() && image.topic(name).is_none() && !was_deleted(cx, image, name) {
+                stored.insert(name.to_owned(), starts);
+            }
+        }
+    })
+    .await
+}
+
+/// Their leaders report them as problems.
+fn note_stopped_copies(cx: &Context, image: &Image, snapshot: &Snapshot, findings: &mut Findings) {
+    for (topic, copy) in image.copies(cx.link.id).filter(|(_, copy)| copy.is_read_only()) {
+        if let Some(reason) = copy.reason.as_ref().filter(|_| copy.state == CopyState::Failed) {
+            findings.note(&topic.name, format!("the copy has failed: {reason}"));
+        } else if snapshot.source_of(topic).is_none() {
+            findings.note(&topic.name, "the source no longer shows the topic");
+        }
+    }
+}
+
+/// For a promoted link, which creates no more copies.
+pub(super) fn find_uncopied(cx: &Context, snapshot: &Snapshot) -> Findings {
+    let image = cx.host.image();
+    let mut findings = Findings::default();
+
+    for source in &snapshot.metadata.topics {
+        let name = name_of(source);
+        // Another link may have copied it since.
+        let copy = image.topic(name).and_then(|topic| topic.copy.as_ref());
+        let is_copied = copy.is_some_and(|copy| copy.link == cx.link.id || copy.source_id == source::topic_id(source));
+
+        if !is_copied && !was_deleted(cx, &image, name) {
             let what = "the source has this topic, but it was not copied before the promotion";
             findings.problem(name, what, "Move its producers to this cluster, and copy it with another link.");
         }
     }
+    findings
 }
 
 fn was_deleted(cx: &Context, image: &Image, topic: &str) -> bool {
@@ -99,6 +163,8 @@ fn decide(
         return None;
     }
 
+    // A higher value does not bring back the tombstones that the source has removed.
+    let tombstone_retention_ms = tombstone_retention_ms.min(copy.tombstone_retention_ms);
     let configs = planner.changes(name, config, findings);
     let is_changed = !configs.is_empty()
         || topic.partitions.len() > local.partitions.len()

@@ -1,4 +1,4 @@
-//! The effective settings of the source's topics.
+//! The effective settings of the source's topics and groups.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,12 @@ use millrace_wire::messages::DescribeConfigsRequest;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
 use millrace_wire::messages::describe_configs_response::DescribeConfigsResult;
 
-use super::fetch::code_of;
+use crate::error::code_of;
+use crate::origins::{self, Origins};
 
-const TOPICS_PER_REQUEST: usize = 500;
-/// `ConfigSource.TOPIC_CONFIG`
-const TOPIC_SOURCE: i8 = 1;
+const RESOURCES_PER_REQUEST: usize = 500;
+/// `ConfigSource.TOPIC_CONFIG` and `GROUP_CONFIG`
+const OVERRIDE_SOURCES: [i8; 2] = [1, 8];
 /// Kafka 3.6 has replaced this setting with the other two (KIP-937).
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
 const TIMESTAMP_LIMITS: [&str; 2] = ["message.timestamp.after.max.ms", "message.timestamp.before.max.ms"];
@@ -33,7 +34,7 @@ impl SourceConfig {
         let mut values = BTreeMap::new();
         for config in &result.configs {
             if let Some(value) = &config.value {
-                let is_override = config.config_source == TOPIC_SOURCE;
+                let is_override = OVERRIDE_SOURCES.contains(&config.config_source);
                 values.insert(config.name.to_string(), SourceValue { value: value.to_string(), is_override });
             }
         }
@@ -54,25 +55,36 @@ impl SourceConfig {
     }
 }
 
-/// By topic.
+/// By name.
 pub(crate) type SourceConfigs = BTreeMap<String, Result<SourceConfig, ErrorCode>>;
 
-pub(crate) async fn describe(client: &Client, topics: &[&str]) -> Result<SourceConfigs, Error> {
+pub(crate) async fn describe(
+    client: &Client,
+    kind: ResourceKind,
+    names: &[&str],
+) -> Result<(SourceConfigs, Origins), Error> {
     let mut configs = SourceConfigs::new();
-    for chunk in topics.chunks(TOPICS_PER_REQUEST) {
-        let request = DescribeConfigsRequest::default().with_resources(chunk.iter().copied().map(resource).collect());
-        for result in client.send(&request).await?.results {
+    let mut origins = Origins::default();
+
+    for chunk in names.chunks(RESOURCES_PER_REQUEST) {
+        let request = DescribeConfigsRequest::default()
+            .with_resources(chunk.iter().map(|name| resource(kind, name)).collect())
+            .with_unknown_tagged_fields(origins::request());
+        let response = client.send(&request).await?;
+
+        origins.add_from(&response.unknown_tagged_fields);
+        for result in response.results {
             let config =
                 if result.error_code == 0 { Ok(SourceConfig::of(&result)) } else { Err(code_of(result.error_code)) };
             configs.insert(result.resource_name.to_string(), config);
         }
     }
-    Ok(configs)
+    Ok((configs, origins))
 }
 
-fn resource(topic: &str) -> DescribeConfigsResource {
+fn resource(kind: ResourceKind, name: &str) -> DescribeConfigsResource {
     DescribeConfigsResource::default()
-        .with_resource_type(ResourceKind::Topic.code())
-        .with_resource_name(str_bytes(topic))
+        .with_resource_type(kind.code())
+        .with_resource_name(str_bytes(name))
         .with_configuration_keys(None)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use millrace_client::admin::offsets::EARLIEST;
@@ -17,11 +18,23 @@ use millrace_wire::messages::older::ListOffsetsRequest;
 use millrace_wire::messages::older::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use millrace_wire::messages::{BrokerId, FetchRequest};
 use millrace_wire::{ClientError, decode_response};
+use tokio::time::{Instant, sleep};
 use uuid::Uuid;
+
+use crate::error::code_of;
 
 /// The first version with `last_fetched_epoch` (KIP-595), and the last one that names topics.
 pub(crate) const FIRST_VERSION: i16 = 12;
 const LAST_VERSION: i16 = 16;
+/// While the source has records to return. Before 3.8, Kafka abandons a read from its bucket after this wait.
+pub(crate) const BEHIND_WAIT_MS: i32 = 10_000;
+/// The longest pause that the source's quota can impose at once.
+const MAX_THROTTLE: Duration = Duration::from_secs(60);
+/// How long [`read`] repeats a fetch that the quota has emptied.
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(45);
+const MIN_FETCH_BYTES: i32 = 4 << 10;
+pub(crate) const OVER_QUOTA: &str = "the source's quota lets no batch through; raise consumer_byte_rate of the link's \
+    user there to more than a tenth of the largest batch";
 
 /// A partition of the source, with its leader epoch according to the source's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +96,22 @@ pub(crate) struct Fetched {
     pub throttle_ms: i32,
     pub bytes: usize,
     pub partitions: Vec<FetchedPartition>,
+}
+
+impl Fetched {
+    /// Whether the source's quota has emptied the response, which then says nothing about the partitions.
+    pub fn is_refused(&self) -> bool {
+        self.throttle_ms > 0 && self.partitions.is_empty()
+    }
+
+    pub fn throttle_time(&self) -> Duration {
+        Duration::from_millis(self.throttle_ms.max(0).unsigned_abs().into()).min(MAX_THROTTLE)
+    }
+}
+
+/// The size of the next request after the quota has refused one.
+pub(crate) fn smaller(bytes: i32) -> i32 {
+    (bytes / 4).max(MIN_FETCH_BYTES)
 }
 
 pub(crate) struct FetchedPartition {
@@ -157,10 +186,6 @@ fn without_records(partition: &PartitionData) -> Result<SourceData, ErrorCode> {
     }
 }
 
-pub(crate) fn code_of(code: i16) -> ErrorCode {
-    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
-}
-
 /// The log start offset or the error of each partition, in their order.
 pub(crate) async fn log_starts(
     connection: &Connection,
@@ -203,32 +228,48 @@ pub(crate) async fn read(
     topic: &MetadataResponseTopic,
     index: i32,
     offset: i64,
-    max_bytes: i32,
+    mut max_bytes: i32,
 ) -> Result<(BytesMut, SourceEnds), Error> {
-    const WAIT_MS: i32 = 100;
-
     let name = name_of(topic);
     let partition = SourcePartition { topic: name.into(), topic_id: super::topic_id(topic), index, leader_epoch: -1 };
     let connection = client.leader_connection(name, index).await?;
     let start =
         log_starts(&connection, &[&partition]).await?.remove(0).map_err(|code| partition_error(name, index, code))?;
 
-    let mut topics = Vec::new();
-    partition.add_to(&mut topics, SourcePosition { offset: offset.max(start), last_epoch: -1 }, max_bytes);
+    let position = SourcePosition { offset: offset.max(start), last_epoch: -1 };
     let version = version(&connection, !partition.topic_id.is_zero())?;
-    let mut fetched = send(&connection, version, &request(topics, max_bytes, WAIT_MS)).await?;
+    let began = Instant::now();
+    let mut wait_ms = 0;
 
-    let Some(last) = fetched.partitions.pop() else {
-        return Err(partition_error(name, index, ErrorCode::ThrottlingQuotaExceeded));
-    };
-
-    match last.data {
-        Ok(SourceData::Records(records, ends)) => {
-            Ok((legacy::up_convert(records).map_err(|error| Error::CorruptBatch(error.to_string()))?, ends))
+    while began.elapsed() < QUOTA_TIMEOUT {
+        let mut topics = Vec::new();
+        partition.add_to(&mut topics, position, max_bytes);
+        let mut fetched = send(&connection, version, &request(topics, max_bytes, wait_ms)).await?;
+        if fetched.is_refused() {
+            max_bytes = smaller(max_bytes);
+            sleep(fetched.throttle_time()).await;
+            continue;
         }
-        Ok(_) => Err(partition_error(name, index, ErrorCode::OffsetOutOfRange)),
-        Err(code) => Err(partition_error(name, index, code)),
+
+        match fetched.partitions.pop().ok_or(Error::MissingEntry("partition"))?.data {
+            Ok(SourceData::Records(records, ends))
+                if records.is_empty() && wait_ms == 0 && position.offset < ends.last_stable =>
+            {
+                wait_ms = BEHIND_WAIT_MS;
+            }
+            Ok(SourceData::Records(records, ends)) => {
+                return Ok((
+                    legacy::up_convert(records).map_err(|error| Error::CorruptBatch(error.to_string()))?,
+                    ends,
+                ));
+            }
+            Ok(_) => return Err(partition_error(name, index, ErrorCode::OffsetOutOfRange)),
+            Err(code) => return Err(partition_error(name, index, code)),
+        }
     }
+
+    let resource = format!("partition {name}-{index}");
+    Err(Error::Api { resource, code: ErrorCode::ThrottlingQuotaExceeded, message: OVER_QUOTA.to_owned() })
 }
 
 fn partition_error(name: &str, index: i32, code: ErrorCode) -> Error {

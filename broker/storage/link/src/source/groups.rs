@@ -1,120 +1,128 @@
-//! The source's groups and their committed offsets.
+//! The source's groups. A failure of one group or one broker leaves the others readable.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use millrace_client::{Broker, Client, Connection, Error, check, group_id};
+use futures::future::join_all;
+use futures::{StreamExt, stream};
+use millrace_client::{Broker, Client, Error, check};
 use millrace_metadata::ErrorCode;
-use millrace_wire::messages::ListGroupsRequest;
-use millrace_wire::messages::older::OffsetFetchRequest;
-use millrace_wire::messages::older::offset_fetch_request::OffsetFetchRequestGroup;
+use millrace_wire::messages::{ListGroupsRequest, MetadataResponse};
+use tokio::time::{Instant, timeout_at};
 
-use super::fetch::code_of;
+use crate::findings::Findings;
+use crate::group_offsets::{self, GroupOffsets, GroupType, Stability};
+use crate::settings::LinkSettings;
 
-/// The first version of OffsetFetch that takes several groups (KIP-709), and the last one that names topics.
-const BATCHED_VERSION: i16 = 8;
-const LAST_VERSION: i16 = 9;
-const GROUPS_PER_REQUEST: usize = 100;
+const CONCURRENT_LOOKUPS: usize = 16;
+/// For all groups that no broker has listed.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct SourceGroup {
-    pub id: String,
+    pub kind: GroupType,
     pub has_members: bool,
-    /// It has no committed offsets.
-    pub is_share: bool,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct SourceOffset {
-    pub topic: String,
-    pub index: i32,
-    pub offset: i64,
-    pub metadata: String,
+    pub offsets: GroupOffsets,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct GroupOffsets {
-    pub offsets: Vec<SourceOffset>,
-    /// Why all offsets are missing.
-    pub error: Option<ErrorCode>,
-    /// Why offsets of these topics are missing. UNSTABLE_OFFSET_COMMIT while a transaction commits them.
-    pub topic_errors: BTreeMap<String, ErrorCode>,
+pub(crate) struct SourceGroups {
+    pub groups: BTreeMap<String, SourceGroup>,
+    /// Of the brokers whose groups are missing.
+    pub failures: Vec<Error>,
 }
 
-impl GroupOffsets {
-    fn new(error_code: i16) -> GroupOffsets {
-        let error =
-            Some(code_of(error_code)).filter(|code| !matches!(code, ErrorCode::None | ErrorCode::GroupIdNotFound));
-        GroupOffsets { error, ..GroupOffsets::default() }
-    }
+#[derive(Clone, Copy)]
+pub(crate) struct GroupReader<'a> {
+    pub client: &'a Client,
+    pub settings: &'a LinkSettings,
+    pub stability: Stability,
+}
 
-    fn add(&mut self, offset: SourceOffset, error_code: i16) {
-        if error_code != 0 {
-            self.topic_errors.insert(offset.topic, code_of(error_code));
-        } else if offset.offset >= 0 {
-            self.offsets.push(offset);
+impl GroupReader<'_> {
+    /// Also looks up the `known` groups. A listing lacks one that is deleted or denied, or whose coordinator moves.
+    pub async fn read(self, metadata: &MetadataResponse, known: BTreeMap<String, GroupType>) -> SourceGroups {
+        let mut all = SourceGroups::default();
+        if !self.settings.follows_offsets {
+            return all;
         }
-    }
-}
 
-/// The groups that `broker` coordinates.
-pub(crate) async fn list(client: &Client, broker: &Broker) -> Result<Vec<SourceGroup>, Error> {
-    let response = client.broker(broker).send(&ListGroupsRequest::default()).await?;
-    check(&format!("groups of broker {}", broker.id), response.error_code, None)?;
-
-    let groups = response.groups.iter().map(|group| SourceGroup {
-        id: group.group_id.to_string(),
-        has_members: !matches!(&*group.group_state, "Empty" | "Dead"),
-        is_share: &*group.protocol_type == "share",
-    });
-    Ok(groups.collect())
-}
-
-/// The stable offsets (KIP-447) of each group, in their order.
-pub(crate) async fn offsets(coordinator: &Connection, groups: &[&str]) -> Result<Vec<GroupOffsets>, Error> {
-    // The two forms of the response have different types with the same fields.
-    macro_rules! convert {
-        ($result:expr) => {{
-            let mut found = GroupOffsets::new($result.error_code);
-            for topic in &$result.topics {
-                for partition in &topic.partitions {
-                    let offset = SourceOffset {
-                        topic: topic.name.to_string(),
-                        index: partition.partition_index,
-                        offset: partition.committed_offset,
-                        metadata: partition.metadata.as_deref().unwrap_or_default().to_owned(),
-                    };
-                    found.add(offset, partition.error_code);
-                }
+        for listed in join_all(metadata.brokers.iter().map(|broker| self.of_broker(broker.into()))).await {
+            match listed {
+                Ok(groups) => all.groups.extend(groups),
+                Err(error) => all.failures.push(error),
             }
-            found
-        }};
-    }
-
-    let version = coordinator.version::<OffsetFetchRequest>()?.min(LAST_VERSION);
-    let stable = OffsetFetchRequest::default().with_require_stable(true);
-    let mut all = Vec::with_capacity(groups.len());
-
-    if version < BATCHED_VERSION {
-        for group in groups {
-            let request = stable.clone().with_group_id(group_id(group)).with_topics(None);
-            let response = coordinator.send_version(version, &request).await?;
-            all.push(convert!(response));
         }
-        return Ok(all);
-    }
-
-    for chunk in groups.chunks(GROUPS_PER_REQUEST) {
-        let entries = chunk
-            .iter()
-            .map(|group| OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None));
-        let request = stable.clone().with_groups(entries.collect());
-        let response = coordinator.send_version(version, &request).await?;
-
-        for group in chunk {
-            let result = response.groups.iter().find(|result| result.group_id.as_str() == *group);
-            let result = result.ok_or(Error::MissingEntry("group"))?;
-            all.push(convert!(result));
+        if !all.failures.is_empty() {
+            return all;
         }
+
+        let deadline = Instant::now() + LOOKUP_TIMEOUT;
+        let unlisted =
+            known.into_iter().filter(|(id, _)| self.settings.selects_group(id) && !all.groups.contains_key(id));
+        let lookups: Vec<_> = unlisted.map(|(id, kind)| self.look_up(id, kind, deadline)).collect();
+        all.groups.extend(stream::iter(lookups).buffer_unordered(CONCURRENT_LOOKUPS).collect::<Vec<_>>().await);
+        all
     }
-    Ok(all)
+
+    async fn of_broker(self, broker: Broker) -> Result<Vec<(String, SourceGroup)>, Error> {
+        let mut response = self.client.broker(&broker).send(&ListGroupsRequest::default()).await?;
+        check(&format!("groups of broker {}", broker.id), response.error_code, None)?;
+        response.groups.retain(|group| self.settings.selects_group(&group.group_id));
+
+        let coordinator = self.client.broker(&broker).connection().await?;
+        let (share, others): (Vec<_>, Vec<_>) = response.groups.iter().partition(|it| &*it.protocol_type == "share");
+
+        let mut groups = Vec::new();
+        for (kind, listed) in [(GroupType::Consumer, others), (GroupType::Share, share)] {
+            let ids: Vec<&str> = listed.iter().map(|group| group.group_id.as_str()).collect();
+            let offsets = group_offsets::read(&coordinator, &ids, kind, self.stability).await?;
+
+            for (group, offsets) in listed.iter().zip(offsets) {
+                let has_members = !matches!(&*group.group_state, "Empty" | "Dead");
+                groups.push((group.group_id.to_string(), SourceGroup { kind, has_members, offsets }));
+            }
+        }
+        Ok(groups)
+    }
+
+    async fn look_up(self, id: String, kind: GroupType, deadline: Instant) -> (String, SourceGroup) {
+        let offsets = match timeout_at(deadline, self.at_coordinator(&id, kind)).await {
+            Ok(Ok(offsets)) => offsets,
+            Ok(Err(error)) => GroupOffsets::failed(error.code().unwrap_or(ErrorCode::CoordinatorNotAvailable)),
+            Err(_) => GroupOffsets::failed(ErrorCode::CoordinatorNotAvailable),
+        };
+        (id, SourceGroup { kind, has_members: false, offsets })
+    }
+
+    async fn at_coordinator(self, id: &str, kind: GroupType) -> Result<GroupOffsets, Error> {
+        let coordinator = self.client.broker(&self.client.coordinator(id).await?).connection().await?;
+        group_offsets::read(&coordinator, &[id], kind, self.stability).await?.pop().ok_or(Error::MissingEntry("group"))
+    }
+}
+
+/// Explains why the source has not returned offsets of a group.
+pub(crate) fn report_error(group: &str, code: ErrorCode, findings: &mut Findings) {
+    match code {
+        ErrorCode::UnstableOffsetCommit => findings.warning(
+            group,
+            "the promotion waits for a transaction that commits the group's offsets",
+            "Stop the application at the source, or exclude the group.",
+        ),
+        ErrorCode::GroupAuthorizationFailed => findings.problem(
+            group,
+            format!("the source refuses the group's offsets ({})", code.name()),
+            "Allow the link's user Describe on the group, or exclude the group.",
+        ),
+        ErrorCode::UnsupportedVersion => findings.problem(
+            group,
+            "the source cannot describe the start offsets of a share group",
+            "Exclude the group, and set its start here with `millrace group reset-offsets`.",
+        ),
+        _ => findings.warning(
+            group,
+            format!("the source did not return the group's offsets ({})", code.name()),
+            "The link retries by itself.",
+        ),
+    };
 }

@@ -1,12 +1,16 @@
 //! The cluster that a link copies. No request here changes it.
 
+pub(crate) mod access;
 pub(crate) mod configs;
 pub(crate) mod connection;
 pub(crate) mod credentials;
+pub(crate) mod ends;
 pub(crate) mod fetch;
+pub(crate) mod group_settings;
 pub(crate) mod groups;
 pub(crate) mod leaders;
 mod oauth;
+pub(crate) mod snapshot;
 
 use std::sync::Arc;
 

@@ -13,7 +13,8 @@ pub enum CopyFailure {
     Diverged { offset: i64 },
     #[error(
         "the copy fell more than the source's delete.retention.ms ({retention_ms} ms) behind, so compaction may have \
-         removed tombstones or transaction markers after offset {offset}; raise that setting at the source"
+         removed tombstones or transaction markers after offset {offset}; raise that setting at the source \
+         before the next copy, or add the topic to the link's compare.keys.topics"
     )]
     MissedTombstones { offset: i64, retention_ms: i64 },
     #[error("the source deleted the records from offset {offset} before the ends of their transactions were copied")]

@@ -1,8 +1,8 @@
 //! A link changes only the ACLs and quotas that it has created.
 
-use millrace_metadata::Command;
 use millrace_metadata::link::LinkCommand;
 use millrace_metadata::quota::{ClientQuota, QuotaEntity, QuotaKey};
+use millrace_metadata::{Command, ErrorCode};
 
 use super::Cluster;
 use crate::tests::acls::acl;
@@ -53,6 +53,36 @@ fn a_local_acl_survives_its_deletion_at_the_source() {
     follow_acls(&mut cluster, &["kept"]);
     follow_quotas(&mut cluster, &[]);
     assert_eq!(cluster.log.len(), written);
+}
+
+#[test]
+fn an_acl_that_two_links_copy_stays_until_both_drop_it() {
+    let mut cluster = Cluster::linked(&[]);
+    cluster.on_link_id(8, super::create("second", "source"));
+    let access = |acls| LinkCommand::SetAccess { version: 0, acls: Some(acls), quotas: None };
+
+    follow_acls(&mut cluster, &["both"]);
+    cluster.on_link_id(8, access(vec![acl("both")]));
+    follow_acls(&mut cluster, &[]);
+    assert!(cluster.image.acls().contains(&acl("both")));
+
+    cluster.on_link_id(8, access(Vec::new()));
+    assert!(cluster.image.acls().is_empty());
+}
+
+#[test]
+fn a_late_command_changes_no_rule_of_a_promoted_or_failed_copy() {
+    let mut cluster = Cluster::linked(&["promoted", "failed", "copying"]);
+    follow_acls(&mut cluster, &["promoted"]);
+    cluster.promote(&["promoted"], true);
+    cluster.fail_copy("failed");
+
+    for names in [&[][..], &["promoted", "failed"], &["promoted", "*"]] {
+        let acls = Some(names.iter().map(|name| acl(name)).collect());
+        let error = cluster.on_link(LinkCommand::SetAccess { version: 0, acls, quotas: None });
+        assert_eq!(error, Some(ErrorCode::InvalidUpdateVersion), "{names:?}");
+    }
+    follow_acls(&mut cluster, &["promoted", "copying"]);
 }
 
 #[test]

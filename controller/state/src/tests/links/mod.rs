@@ -121,7 +121,7 @@ fn deletion_keeps_promoted_topics_and_deletes_copies_only_on_request() {
 
     assert_eq!(cluster.on_link(LinkCommand::Delete { with_copies: true }), None);
     assert!(cluster.image.links().is_empty() && cluster.image.topic("unpromoted").is_none());
-    assert_eq!(cluster.image.topic("kept").unwrap().copy, None);
+    assert_eq!(cluster.image.topic("kept"), before.topic("kept"));
     assert_eq!(cluster.on_link(add_copy("late", 0)), Some(ErrorCode::ResourceNotFound));
 }
 

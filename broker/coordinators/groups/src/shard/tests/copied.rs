@@ -1,6 +1,7 @@
 //! The offsets that a link commits.
 
 use millrace_metadata::Record;
+use millrace_metadata::features::{LINK_COMPARISONS, MILLRACE_VERSION};
 use millrace_metadata::link::{COPIED_OFFSET_EPOCH, CopyState, MOVED_OFFSET_EPOCH, TopicCopy};
 
 use super::*;
@@ -66,6 +67,33 @@ fn an_application_that_has_moved_here_keeps_its_progress() {
     // The group is active at the source again.
     h.commit(commit("", -1, 40));
     assert_eq!(copy(&mut h, 31, MOVED_OFFSET_EPOCH), 31);
+}
+
+#[test]
+fn any_change_at_the_source_replaces_the_commit_of_a_trial_run() {
+    for is_copied_first in [true, false] {
+        let mut h = with_copy();
+        let level = Record::FeatureLevel { name: MILLRACE_VERSION.into(), level: LINK_COMPARISONS };
+        h.images.send_modify(|image| Arc::make_mut(image).apply(&level));
+        if is_copied_first {
+            copy(&mut h, 70, COPIED_OFFSET_EPOCH);
+        }
+        h.commit(commit("", -1, 600));
+        assert_eq!(copy(&mut h, 70, COPIED_OFFSET_EPOCH), 600);
+
+        h.commit(commit("", -1, 700));
+        assert_eq!(copy(&mut h, 210, COPIED_OFFSET_EPOCH), 210);
+    }
+}
+
+#[test]
+fn a_deletion_at_the_source_spares_a_group_that_is_in_use_here() {
+    let mut h = with_copy();
+    copy(&mut h, 5, COPIED_OFFSET_EPOCH);
+    assert_eq!(copy(&mut h, -1, COPIED_OFFSET_EPOCH), -1);
+
+    h.commit(commit("", -1, 20));
+    assert_eq!(copy(&mut h, -1, COPIED_OFFSET_EPOCH), 20);
 }
 
 #[test]

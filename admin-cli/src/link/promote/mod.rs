@@ -1,6 +1,9 @@
 //! `millrace link promote`. The command waits until the copies seem complete. The brokers then stop copying, compare
 //! for themselves, and either promote all the topics or continue copying.
 
+mod report;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use clap::Args;
@@ -8,14 +11,16 @@ use millrace_admin::doctor::Severity;
 use millrace_admin::links::{Link, LinkedPartition, LinkedTopic};
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterLinksRequest, link_action, link_state};
-use serde::Serialize;
 use tokio::time::sleep;
 
+use self::report::Promoted;
+use super::comparison::{Comparison, Difference, LONG_WAIT, SHORT_WAIT};
 use super::options::{LINKED, TopicFilter};
 use super::requests::{POLL_INTERVAL, alter, describe, describe_refreshed};
+use super::verify::compare_topics;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Columns, Page, Progress, Render, Row, listed};
+use crate::output::{Progress, listed};
 use crate::terminal::Destructive;
 use crate::text::{some, visible};
 
@@ -34,7 +39,7 @@ pub struct Promote {
     name: String,
     #[command(flatten)]
     filter: TopicFilter,
-    /// Promote now, without the source. What is not copied yet is lost, and open transactions are aborted
+    /// Promote now, whatever differs. What is not copied yet is lost and listed, and open transactions are aborted
     #[arg(long)]
     force: bool,
     /// Give up after this long without progress
@@ -42,69 +47,6 @@ pub struct Promote {
     max_wait: u64,
     #[command(flatten)]
     safety: Destructive,
-}
-
-#[derive(Debug, Serialize)]
-pub struct Promoted {
-    link: String,
-    forced: bool,
-    dry_run: bool,
-    topics: Vec<PromotedTopic>,
-    /// In a dry run, those that would be aborted.
-    aborted_transactions: Vec<Aborted>,
-}
-
-#[derive(Debug, Serialize)]
-struct PromotedTopic {
-    name: String,
-    /// The offsets that the source was last known to have beyond the copy. Null if that is unknown.
-    lag: Option<i64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Aborted {
-    topic: String,
-    partition: i32,
-    producer_id: i64,
-    first_offset: i64,
-}
-
-impl Row for PromotedTopic {
-    fn columns(columns: &mut Columns<PromotedTopic>) {
-        columns.text("TOPIC", |topic| topic.name.clone());
-        columns.number("LAST KNOWN LAG", |topic| topic.lag.map_or_else(|| "unknown".to_owned(), |lag| lag.to_string()));
-    }
-}
-
-impl Row for Aborted {
-    fn columns(columns: &mut Columns<Aborted>) {
-        columns.text("ABORTED IN", |txn| format!("{}-{}", txn.topic, txn.partition));
-        columns.number("FROM OFFSET", |txn| txn.first_offset);
-        columns.number("SOURCE'S PRODUCER ID", |txn| txn.producer_id);
-    }
-}
-
-impl Render for Promoted {
-    fn page(&self, page: &mut Page) {
-        let count = self.topics.len();
-        if self.dry_run {
-            page.line(format!("{count} topic(s) of link {} would be promoted", self.link));
-            page.section(&self.topics);
-            page.section(&self.aborted_transactions);
-            return;
-        }
-
-        page.line(format!("{count} topic(s) of link {} promoted; restart the applications on this cluster", self.link));
-
-        if self.forced {
-            page.section(&self.topics);
-            page.section(&self.aborted_transactions);
-        }
-    }
-
-    fn names(&self) -> Vec<String> {
-        self.topics.iter().map(|topic| topic.name.clone()).collect()
-    }
 }
 
 impl Subcommand for Promote {
@@ -121,6 +63,8 @@ impl Subcommand for Promote {
         } else {
             describe_refreshed(&client, &self.name).await?
         };
+        let before = compare(cx, &client, &link, SHORT_WAIT).await;
+        let link = describe(&client, &self.name).await?;
         self.filter.check(&link)?;
 
         let remaining = self.remaining(&link);
@@ -129,14 +73,28 @@ impl Subcommand for Promote {
             self.safety.confirm(&self.question(&link, &remaining))?;
         }
         if self.safety.dry_run() {
-            return Ok(self.result(&link));
+            return Ok(Promoted::new(&link, before, &self.filter, self.force, true));
         }
 
         let name = &self.name;
         cx.set_interrupt_message(format!("A promotion that has begun continues. See `millrace link status {name}`."));
-        let link = self.promote(&client).await?;
-        Ok(self.result(&link))
+        let mut latest = before;
+        let link = self.promote(&client, &mut latest).await?;
+
+        // The promotion ends the comparison of offsets and ACLs, so those findings come from before it.
+        let mut after = compare(cx, &client, &link, Duration::ZERO).await;
+        let known: BTreeSet<String> = after.differences.iter().map(Difference::text).collect();
+        latest.differences.retain(|it| {
+            matches!(it.kind.as_str(), "acl" | "quota" | "settings" | "group") && !known.contains(&it.text())
+        });
+        after.differences.extend(latest.differences);
+        Ok(Promoted::new(&link, after, &self.filter, self.force, false))
     }
+}
+
+/// For the report, whose failure must not prevent a promotion or hide its success.
+async fn compare(cx: &mut Cx, client: &Client, link: &Link, wait: Duration) -> Comparison {
+    Comparison::fetch(client, link, wait).await.inspect_err(|error| cx.warn(error)).unwrap_or_default()
 }
 
 /// What stands between the copies and their promotion.
@@ -186,8 +144,8 @@ impl Promote {
         format!("This ends the copying of {} topic(s) for good: {names}.{}", topics.len(), listed(lines))
     }
 
-    /// Returns the link once all brokers show the topics as promoted.
-    async fn promote(&self, client: &Client) -> Result<Link, Error> {
+    /// Returns the link once all brokers show the topics as promoted. `latest` gets each new comparison.
+    async fn promote(&self, client: &Client, latest: &mut Comparison) -> Result<Link, Error> {
         let mut progress = Progress::items(0, "offsets");
         let mut quiet = QuietTime::default();
         let mut least_lag = i64::MAX;
@@ -211,7 +169,15 @@ impl Promote {
                 progressed = Instant::now();
             }
 
-            let cause = match self.wait(&link, &topics, &mut quiet) {
+            let mut wait = self.wait(&link, &topics, &mut quiet);
+            if matches!(wait, Wait::Nothing) && !self.force {
+                *latest = Comparison::fetch(client, &link, LONG_WAIT).await?;
+                let began = Instant::now();
+                wait = self.reconcile(client, &topics, latest, &progress).await?;
+                progressed += began.elapsed();
+            }
+
+            let cause = match wait {
                 Wait::For(cause) => cause,
                 Wait::Nothing => {
                     let topics = topics.iter().map(|topic| topic.name.clone()).collect();
@@ -243,6 +209,29 @@ impl Promote {
         }
     }
 
+    /// Checks what the end offsets do not show.
+    async fn reconcile(
+        &self,
+        client: &Client,
+        topics: &[&LinkedTopic],
+        comparison: &Comparison,
+        progress: &Progress,
+    ) -> Result<Wait, Error> {
+        if !comparison.is_fresh {
+            return Ok(Wait::For("a comparison with the source".to_owned()));
+        }
+        if let Some(problem) = comparison.problems().find(|problem| self.filter.concerns(problem)) {
+            return Ok(Wait::For(format!("the end of a problem: {}", problem.text())));
+        }
+
+        let doubted: Vec<_> = topics.iter().copied().filter(|topic| comparison.doubts_keys(&topic.name)).collect();
+        if !doubted.is_empty() {
+            progress.line(&format!("comparing the keys of {}", some(doubted.iter().map(|topic| topic.name.clone()))));
+            compare_topics(client, &self.name, &doubted, comparison).await?.require_equal()?;
+        }
+        Ok(Wait::Nothing)
+    }
+
     fn wait(&self, link: &Link, topics: &[&LinkedTopic], quiet: &mut QuietTime) -> Wait {
         let is_promoting = |topic: &&LinkedTopic| topic.state == link_state::PROMOTING;
 
@@ -261,45 +250,21 @@ impl Promote {
         if let Some(problem) = problem.filter(|_| self.filter.is_all()) {
             return Wait::For(format!("the end of a problem, unless --topics selects other topics: {}", problem.what));
         }
+        quiet.observe(topics);
         if let Some(cause) = topics.iter().find_map(|topic| incomplete(topic)) {
-            *quiet = QuietTime::default();
+            quiet.since = None;
             return Wait::For(cause);
         }
 
-        if quiet.has_passed(topics) {
+        if quiet.since.is_some_and(|since| since.elapsed() >= QUIET_TIME) {
             return Wait::Nothing;
         }
-        let cancelled = topics.iter().find_map(|topic| topic.cancelled.as_ref());
-        Wait::For(format!(
-            "the producers at the source to stop{}",
-            cancelled.map(|it| format!(" ({it})")).unwrap_or_default()
-        ))
-    }
-
-    fn result(&self, link: &Link) -> Promoted {
-        let mut promoted = Promoted {
-            link: link.name.clone(),
-            forced: self.force,
-            dry_run: self.safety.dry_run(),
-            topics: Vec::new(),
-            aborted_transactions: Vec::new(),
-        };
-
-        for topic in self.filter.select(link) {
-            let lag = if self.force || promoted.dry_run { topic.lag } else { Some(0) };
-            promoted.topics.push(PromotedTopic { name: topic.name.clone(), lag });
-            for partition in &topic.partitions {
-                let is_foreseen = self.force && promoted.dry_run && !topic.is_promoted();
-                let aborted = if is_foreseen { &partition.open_transactions } else { &partition.aborted_transactions };
-                promoted.aborted_transactions.extend(aborted.iter().map(|txn| Aborted {
-                    topic: topic.name.clone(),
-                    partition: partition.partition,
-                    producer_id: txn.producer_id,
-                    first_offset: txn.first_offset,
-                }));
-            }
+        if !quiet.busy.is_empty() {
+            return Wait::For(format!("the producers of {} at the source to stop", some(quiet.busy.clone())));
         }
-        promoted
+
+        let cancelled = topics.iter().find_map(|topic| topic.cancelled.as_ref()).map(|it| format!(" ({it})"));
+        Wait::For(format!("the applications at the source to stop{}", cancelled.unwrap_or_default()))
     }
 }
 
@@ -321,20 +286,29 @@ fn incomplete(topic: &LinkedTopic) -> Option<String> {
     }
 }
 
-/// The end offsets as of the first sample in which they had their current values.
+/// Since when the end offsets have stayed the same.
 #[derive(Default)]
-struct QuietTime(Option<(Instant, Vec<i64>)>);
+struct QuietTime {
+    since: Option<Instant>,
+    ends: BTreeMap<String, Vec<i64>>,
+    /// The topics that have changed last.
+    busy: Vec<String>,
+}
 
 impl QuietTime {
-    fn has_passed(&mut self, topics: &[&LinkedTopic]) -> bool {
-        let ends: Vec<i64> = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.end_offset).collect();
-
-        match &self.0 {
-            Some((since, before)) if *before == ends => since.elapsed() >= QUIET_TIME,
-            _ => {
-                self.0 = Some((Instant::now(), ends));
-                false
+    fn observe(&mut self, topics: &[&LinkedTopic]) {
+        let mut busy = Vec::new();
+        for topic in topics {
+            let ends: Vec<i64> = topic.partitions.iter().map(|partition| partition.end_offset).collect();
+            if self.ends.insert(topic.name.clone(), ends.clone()).is_some_and(|before| before != ends) {
+                busy.push(topic.name.clone());
             }
         }
+
+        if !busy.is_empty() {
+            self.busy = busy;
+            self.since = None;
+        }
+        self.since.get_or_insert_with(Instant::now);
     }
 }

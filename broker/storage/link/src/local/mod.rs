@@ -1,30 +1,26 @@
 //! The coordinator's requests to the brokers of its own cluster.
 
-use std::collections::HashMap;
+mod groups;
+
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_client::pool::Pool;
-use millrace_client::{CallError, Connection, group_id};
-use millrace_coordinator::group_partition;
+use millrace_client::{CallError, Connection, topic_name};
 use millrace_metadata::link::Link;
-use millrace_metadata::names::CONSUMER_OFFSETS;
-use millrace_metadata::{ErrorCode, Image, NodeId, TopicImage};
+use millrace_metadata::{Image, NodeId, TopicImage};
 use millrace_wire::extensions::{CopiedPartition, DescribeLinksRequest};
-use millrace_wire::messages::older::OffsetCommitRequest;
-use millrace_wire::messages::older::offset_commit_request::OffsetCommitRequestTopic;
+use millrace_wire::messages::DescribeProducersRequest;
+use millrace_wire::messages::describe_producers_request::TopicRequest;
 use tokio::time::timeout;
 
+pub(crate) use self::groups::Commit;
 use crate::error::LinkError;
 use crate::host::LinkHost;
-use crate::source::fetch::code_of;
-use crate::source::groups;
 
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The last version of OffsetCommit that names topics.
-const COMMIT_VERSION: i16 = 9;
 
 pub(crate) struct Local {
     host: Arc<dyn LinkHost>,
@@ -102,39 +98,29 @@ impl Local {
         LocalEnds(ends)
     }
 
-    /// Commits for a group without being its member. Returns the first error code of the response.
-    pub async fn commit(&self, group: &str, topics: Vec<OffsetCommitRequestTopic>) -> Result<ErrorCode, LinkError> {
-        if self.host.image().topic(CONSUMER_OFFSETS).is_none() {
-            self.call(self.host.id(), COMMIT_TIMEOUT, async |it| it.create_offsets_topic().await).await?;
+    /// False only if every partition is known to have no transactional producer.
+    pub async fn has_transactions(&self, topic: &TopicImage) -> bool {
+        let mut leaders: BTreeMap<NodeId, Vec<i32>> = BTreeMap::new();
+        for (index, partition) in (0..).zip(&topic.partitions) {
+            leaders.entry(partition.leader).or_default().push(index);
         }
 
-        let Some(coordinator) = self.coordinator(group) else { return Ok(ErrorCode::CoordinatorNotAvailable) };
+        for (leader, indexes) in leaders {
+            let led = TopicRequest::default().with_name(topic_name(&topic.name)).with_partition_indexes(indexes);
+            let request = DescribeProducersRequest::default().with_topics(vec![led]);
+            let Ok(response) = self.call(leader, DESCRIBE_TIMEOUT, async |it| it.send(&request).await).await else {
+                return true;
+            };
 
-        let request = OffsetCommitRequest::default().with_group_id(group_id(group)).with_topics(topics);
-        let response = self
-            .call(coordinator, COMMIT_TIMEOUT, async |connection| {
-                connection.send_version(COMMIT_VERSION, &request).await
-            })
-            .await?;
-
-        let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
-        Ok(codes.find(|code| *code != 0).map_or(ErrorCode::None, code_of))
-    }
-
-    /// The offsets that a group has committed on this cluster. Leaves out those that cannot be read.
-    pub async fn committed(&self, group: &str) -> HashMap<(String, i32), i64> {
-        let Some(coordinator) = self.coordinator(group) else { return HashMap::new() };
-        let fetched = self.call(coordinator, COMMIT_TIMEOUT, async |it| groups::offsets(it, &[group]).await).await;
-
-        let offsets = fetched.into_iter().flatten().flat_map(|group| group.offsets);
-        offsets.map(|it| ((it.topic, it.index), it.offset)).collect()
-    }
-
-    fn coordinator(&self, group: &str) -> Option<NodeId> {
-        let image = self.host.image();
-        let offsets = image.topic(CONSUMER_OFFSETS)?;
-        let partition = offsets.partition(group_partition(group, offsets.partitions.len() as i32))?;
-
-        partition.has_leader().then_some(partition.leader)
+            for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
+                let mut producers = partition.active_producers.iter();
+                if partition.error_code != 0
+                    || producers.any(|it| it.coordinator_epoch >= 0 || it.current_txn_start_offset >= 0)
+                {
+                    return true;
+                }
+            }
+        }
+        false
     }
 }

@@ -1,0 +1,54 @@
+//! What a leader does before its copy passes offsets that the source no longer has.
+
+use millrace_metadata::ResourceKind;
+
+use super::slot::Slot;
+use super::tombstones::Allowance;
+use crate::context::Context;
+use crate::documents;
+use crate::error::LinkError;
+use crate::gaps::{self, FirstStarts};
+use crate::source::configs;
+
+/// Records the offsets below `source_start` that the source had while the copy existed, and that the copy lacks.
+pub(super) async fn record_deletion(
+    cx: &Context,
+    slot: &Slot,
+    source_start: i64,
+    first_starts: &FirstStarts,
+) -> Result<(), LinkError> {
+    let topic = slot.partition.topic();
+    let partition = slot.partition.index();
+    let first_start = first_starts.get(&**topic).and_then(|starts| starts.get(&partition));
+    let from = slot.partition.log_end_offset().max(first_start.copied().unwrap_or(0));
+    if from >= source_start || (from == 0 && !documents::are_enabled(&cx.host.image())) {
+        return Ok(());
+    }
+
+    tracing::warn!(link = cx.link.name, %topic, partition, from, to = source_start, "the source deleted records before they were copied");
+    gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| {
+        gaps.deleted = Some(gaps.deleted.take().map_or(from, |earlier| earlier.start.min(from))..source_start);
+    })
+    .await
+}
+
+/// Lets the copy pass what the source has compacted so far, and records that its keys must be compared.
+///
+/// The time since the copy was caught up proves nothing alone, because `delete.retention.ms` may have been lower meanwhile.
+pub(super) async fn allow_compaction(cx: &Context, slot: &Slot) -> Result<(), LinkError> {
+    let topic = slot.partition.topic();
+    let end = slot.source_end().unwrap_or(0).max(slot.partition.log_end_offset() + 1);
+    let is_recorded = documents::are_enabled(&cx.host.image());
+
+    let mut retention_ms = None;
+    if !is_recorded || !(slot.is_first_copy() || cx.settings.compares_keys(topic)) {
+        let (client, _) = cx.source.metadata(Some(&[])).await?;
+        let (mut configs, _) = configs::describe(&client, ResourceKind::Topic, &[topic]).await?;
+        let config = configs.remove(&**topic).and_then(Result::ok);
+        retention_ms = Some(config.map_or(i64::MAX, |config| config.resolve().delete_retention_ms));
+    }
+
+    gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.unverified_end = Some(end)).await?;
+    slot.allow_compaction(Allowance { end, retention_ms });
+    Ok(())
+}

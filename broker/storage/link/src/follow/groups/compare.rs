@@ -1,0 +1,182 @@
+//! Compares one group's offsets on both sides, after the commits of a round.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_metadata::link::CopyState;
+use millrace_metadata::{ErrorCode, TopicImage};
+
+use crate::findings::Findings;
+use crate::follow::pass::{Pass, has_state};
+use crate::group_offsets::GroupOffsets;
+use crate::source::groups::{SourceGroup, report_error};
+
+/// The partitions that one finding lists.
+const MAX_PARTITIONS: usize = 20;
+const TRANSIENT: [ErrorCode; 5] = [
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::NotCoordinator,
+    ErrorCode::RequestTimedOut,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+pub(super) struct Sides<'a> {
+    pub pass: Pass<'a>,
+    pub id: &'a str,
+    pub source: &'a SourceGroup,
+    pub local: &'a GroupOffsets,
+    /// Why the commit has failed.
+    pub refusal: Option<ErrorCode>,
+}
+
+/// The offsets of one partition.
+struct Pair {
+    index: i32,
+    /// At most the end of the source's log.
+    source: i64,
+    local: Option<i64>,
+}
+
+impl<'a> Sides<'a> {
+    /// The link's topics in which the source has offsets, or may have some.
+    pub fn topics(&self) -> impl Iterator<Item = &'a TopicImage> {
+        let offsets = &self.source.offsets;
+        let names: BTreeSet<&String> = offsets.topics.keys().chain(offsets.topic_errors.keys()).collect();
+        names.into_iter().filter_map(|name| self.pass.copy(name))
+    }
+
+    /// Whether the group would continue here without repeating a record of the topic.
+    pub fn has_arrived(&self, topic: &TopicImage) -> bool {
+        self.source.offsets.error_of(&topic.name).is_none()
+            && (self.refusal.is_none() || (self.has_local_members() && !self.has_moved_on_both_sides()))
+            && self.pairs(topic).all(|pair| pair.local >= Some(pair.source))
+    }
+
+    pub fn has_local_members(&self) -> bool {
+        matches!(
+            self.refusal,
+            Some(ErrorCode::UnknownMemberId | ErrorCode::RebalanceInProgress | ErrorCode::NonEmptyGroup)
+        ) || self.has_moved_on_both_sides()
+    }
+
+    /// Its members here are ahead of the source, where it has committed since they began.
+    fn has_moved_on_both_sides(&self) -> bool {
+        self.refusal == Some(ErrorCode::OffsetOutOfRange)
+    }
+
+    /// For a group that follows the source.
+    pub fn report(&self, findings: &mut Findings) {
+        if let Some(code) = self.source.offsets.error {
+            return report_error(self.id, code, findings);
+        }
+        if let Some(code) = self.local.error.or(self.refusal.filter(|_| !self.has_local_members())) {
+            self.report_refusal(code, findings);
+        }
+
+        for topic in self.topics().filter(|topic| topic.is_read_only()) {
+            self.report_topic(topic, findings);
+        }
+
+        let limit = self.pass.cx.host.offset_metadata_limit();
+        if self.source.offsets.iter().any(|(.., position)| position.metadata.encode_utf16().count() > limit) {
+            let what = format!("its offsets have more metadata than applications may commit here, {limit} characters");
+            findings.warning(self.id, what, "Raise offset.metadata.max.bytes on this cluster before the group moves.");
+        }
+    }
+
+    fn report_refusal(&self, code: ErrorCode, findings: &mut Findings) {
+        let what = format!("failed to commit the group's offsets here: {}", code.name());
+
+        if TRANSIENT.contains(&code) {
+            findings.warning(self.id, what, "The link retries by itself. If the error stays, run `millrace doctor`.");
+        } else {
+            let remedy = "Delete a group of another type that has its name here, enable share groups, or exclude it.";
+            findings.problem(self.id, what, remedy);
+        }
+    }
+
+    fn report_topic(&self, topic: &TopicImage, findings: &mut Findings) {
+        let name = &topic.name;
+        let is_promoting = has_state(topic, CopyState::Promoting);
+        if let Some(code) = self.source.offsets.error_of(name)
+            && (is_promoting || code != ErrorCode::UnstableOffsetCommit)
+        {
+            report_error(self.id, code, findings);
+        }
+
+        let unequal: Vec<Pair> = self.pairs(topic).filter(|pair| pair.local != Some(pair.source)).collect();
+        if unequal.is_empty() {
+            return;
+        }
+        findings.note(self.id, describe(name, &unequal)).of_topic(name);
+
+        let (what, remedy) = if self.has_moved_on_both_sides() {
+            (
+                "the group has members here and has also committed at the source, so a promotion waits for it",
+                "Stop its consumers here, and it returns to the source's offsets. To keep theirs, exclude the group.",
+            )
+        } else if self.has_local_members() && is_promoting && !self.has_arrived(topic) {
+            (
+                "the promotion waits, because the group has members here and is behind its offsets at the source",
+                "Stop its consumers here until the promotion has ended, or exclude the group.",
+            )
+        } else if self.has_local_members() {
+            (
+                "the group has members on this cluster, so its offsets are not copied",
+                "If its consumers have moved here, run `millrace link move-group`. Otherwise stop them.",
+            )
+        } else if unequal.iter().any(|pair| pair.local > Some(pair.source)) {
+            (
+                "the group is ahead of its offsets at the source",
+                "That is right if its consumers have moved here. After a trial run, delete the group here.",
+            )
+        } else {
+            return;
+        };
+        findings.warning(self.id, what, remedy).of_topic(name);
+    }
+
+    /// For a moved group or a promoted topic. `last_copied` gets the topic when it is first seen as such.
+    pub fn find_later_commits(
+        &self,
+        topic: &TopicImage,
+        last_copied: &mut BTreeMap<String, i64>,
+        findings: &mut Findings,
+    ) {
+        let name = &*topic.name;
+        let is_known = self.source.offsets.error_of(name).or(self.local.error_of(name)).is_none();
+        if is_known && !last_copied.contains_key(name) {
+            let copied = self.pairs(topic).map(|pair| pair.source.min(pair.local.unwrap_or(0)));
+            last_copied.insert(name.to_owned(), copied.fold(0, i64::saturating_add));
+        }
+
+        let now = self.pairs(topic).map(|pair| pair.source).fold(0, i64::saturating_add);
+        if last_copied.get(name).is_some_and(|copied| now > *copied) {
+            let what = "the source has later commits than those that were copied before the promotion or the move";
+            let remedy =
+                "Stop the group's consumers at the source, and delete the group there. It repeats those records here.";
+            findings.problem(self.id, what, remedy).of_topic(name);
+        }
+    }
+
+    fn pairs(&self, topic: &TopicImage) -> impl Iterator<Item = Pair> {
+        self.source.offsets.topics.get(&*topic.name).into_iter().flatten().map(|(index, position)| {
+            let end = self.pass.snapshot.ends.get(&topic.name, *index).map_or(i64::MAX, |ends| ends.high_watermark);
+            let local = self.local.get(&topic.name, *index).map(|local| local.offset);
+            Pair { index: *index, source: position.offset.min(end), local }
+        })
+    }
+}
+
+fn describe(topic: &str, pairs: &[Pair]) -> String {
+    let mut parts = Vec::new();
+    for Pair { index, source, local } in pairs.iter().take(MAX_PARTITIONS) {
+        let local = local.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
+        parts.push(format!("{topic}-{index} has offset {source} at the source and {local} here"));
+    }
+
+    if pairs.len() > MAX_PARTITIONS {
+        parts.push(format!("{} more partitions differ", pairs.len() - MAX_PARTITIONS));
+    }
+    parts.join("; ")
+}

@@ -1,0 +1,246 @@
+//! Copies the offsets of the source's groups through this cluster's coordinators, and compares both sides.
+
+mod compare;
+mod moves;
+mod offsets;
+mod samples;
+pub(super) mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use futures::{FutureExt, StreamExt, stream};
+use millrace_metadata::{ApiError, ErrorCode, TopicId};
+
+use self::compare::Sides;
+use self::offsets::OffsetPlanner;
+use self::samples::Samples;
+use super::pass::Pass;
+use crate::comparison::Comparison;
+use crate::context::Context;
+use crate::documents;
+use crate::error::LinkError;
+use crate::findings::Findings;
+use crate::group_offsets::{GroupOffsets, GroupType, Stability};
+use crate::known_groups::{GROUPS, KnownGroups};
+use crate::source::groups::{GroupReader, SourceGroups};
+
+const CONCURRENT_COMMITS: usize = 16;
+const MAX_ACTIVE_GROUPS: usize = 100;
+/// Limits what short-lived groups add to the metadata log.
+const STORE_INTERVAL_MS_PER_GROUP: u128 = 10;
+
+#[derive(Default)]
+pub(super) struct GroupSync {
+    samples: Samples,
+    known: KnownGroups,
+    /// When this coordinator last stored that.
+    stored_at: Option<Instant>,
+}
+
+/// What a round is asked for, and what it achieves.
+#[derive(Default)]
+pub(super) struct Goals {
+    /// The topics of a promotion, if they have all records of the source.
+    pub complete: BTreeSet<TopicId>,
+    /// Whether every group has its offsets of those topics.
+    pub has_offsets: bool,
+    /// The groups to move. A group's result is missing if the round has failed.
+    pub moves: BTreeSet<String>,
+    pub move_results: BTreeMap<String, Result<(), ApiError>>,
+}
+
+/// The groups that concern the link, as they are here after a round's commits.
+struct Written {
+    local: BTreeMap<String, GroupOffsets>,
+    refusals: BTreeMap<String, ErrorCode>,
+}
+
+impl GroupSync {
+    pub async fn read(&mut self, cx: &Context, stability: Stability) -> Result<SourceGroups, LinkError> {
+        let stored: KnownGroups = documents::read(&cx.host.image(), &cx.link, GROUPS)?;
+        if self.stored_at.is_none() {
+            self.known = stored;
+        } else {
+            self.known.moved = stored.moved;
+        }
+
+        let (client, brokers) = cx.source.metadata(Some(&[])).await?;
+        Ok(GroupReader { client: &client, settings: &cx.settings, stability }
+            .read(&brokers, self.known.copied.clone())
+            .await)
+    }
+
+    pub fn known(&self) -> &KnownGroups {
+        &self.known
+    }
+
+    pub async fn follow(
+        &mut self,
+        pass: Pass<'_>,
+        goals: &mut Goals,
+        comparison: &mut Comparison,
+    ) -> Result<Findings, LinkError> {
+        self.samples.advance(pass).await;
+        comparison.copied_ms = self.samples.complete_ms.or(comparison.copied_ms);
+
+        let mut results = BTreeMap::new();
+        for id in goals.moves.iter().filter(|id| !self.known.moved.contains(*id)) {
+            results.insert(id.as_str(), moves::check_source(pass, &self.samples, id));
+        }
+        let mut moving: BTreeSet<&str> = results.iter().filter(|(_, it)| it.is_ok()).map(|(id, _)| *id).collect();
+        let written = self
+            .write(OffsetPlanner { pass, samples: &self.samples, complete: &goals.complete, moving: &moving })
+            .await;
+
+        let mut findings = self.report_source(pass);
+        let mut has_offsets =
+            !pass.cx.settings.follows_offsets || (pass.snapshot.has_all_groups && pass.groups.failures.is_empty());
+        comparison.groups = 0;
+        comparison.active_groups.clear();
+
+        for (id, local) in &written.local {
+            let source = &pass.groups.groups[id];
+            let sides = Sides { pass, id, source, local, refusal: written.refusals.get(id).copied() };
+            if moving.contains(id.as_str())
+                && let Err(error) = moves::check_arrival(&sides)
+            {
+                moving.remove(id.as_str());
+                results.insert(id, Err(error));
+            }
+
+            let is_moved = moving.contains(id.as_str()) || self.known.moved.contains(id);
+            self.compare(&sides, is_moved, &mut findings);
+            if is_moved {
+                continue;
+            }
+
+            has_offsets &= source.offsets.error.is_none()
+                && sides.topics().all(|topic| !goals.complete.contains(&topic.id) || sides.has_arrived(topic));
+            comparison.groups += usize::from(sides.topics().next().is_some());
+            if source.has_members && comparison.active_groups.len() < MAX_ACTIVE_GROUPS {
+                comparison.active_groups.push(id.clone());
+            }
+        }
+
+        self.store(pass, &moving).await?;
+        goals.has_offsets = has_offsets;
+        goals.move_results =
+            goals.moves.iter().map(|id| (id.clone(), results.remove(id.as_str()).unwrap_or(Ok(())))).collect();
+        Ok(findings)
+    }
+
+    async fn write(&self, planner: OffsetPlanner<'_>) -> Written {
+        let pass = planner.pass;
+        let mut groups: Vec<(&str, GroupType)> = Vec::new();
+        for (id, group) in &pass.groups.groups {
+            let GroupOffsets { topics, topic_errors, error } = &group.offsets;
+            let has_copies = topics.keys().chain(topic_errors.keys()).any(|topic| pass.copy(topic).is_some());
+            if has_copies || error.is_some() || self.known.copied.contains_key(id) {
+                groups.push((id, group.kind));
+            }
+        }
+
+        let mut local = pass.cx.local.group_offsets(&groups).await;
+        let mut changed = Vec::new();
+        let mut requests = Vec::new();
+        for (id, kind) in groups {
+            if self.known.moved.contains(id) || local[id].error.is_some() {
+                continue;
+            }
+
+            let commits = planner.plan(id, &pass.groups.groups[id], &local[id]);
+            if !commits.is_empty() {
+                changed.push((id, kind));
+                requests.push(pass.cx.local.commit(id, kind, commits).boxed());
+            }
+        }
+
+        let results: Vec<_> = stream::iter(requests).buffered(CONCURRENT_COMMITS).collect().await;
+        local.extend(pass.cx.local.group_offsets(&changed).await);
+
+        let refusals =
+            changed.iter().zip(results).filter_map(|((id, _), result)| Some(((*id).to_owned(), result.err()?)));
+        Written { local, refusals: refusals.collect() }
+    }
+
+    fn report_source(&self, pass: Pass<'_>) -> Findings {
+        let mut findings = Findings::default();
+        if !pass.copies().any(|topic| topic.is_read_only()) || !pass.cx.settings.follows_offsets {
+            return findings;
+        }
+
+        for error in &pass.groups.failures {
+            findings.problem(
+                "",
+                format!("the groups of a broker are not copied: the source: {error}"),
+                "The link retries by itself.",
+            );
+        }
+        if !pass.snapshot.has_all_groups {
+            findings.problem("", "some groups have no coordinator at the source", "Repair its __consumer_offsets.");
+        }
+        if self.samples.is_overdue(pass) && !pass.groups.groups.is_empty() {
+            for topic in self.samples.awaited() {
+                let what = "the offsets of all groups wait until the records that were written before them are copied";
+                findings
+                    .warning(
+                        topic,
+                        what,
+                        "That is expected during a first copy. Otherwise resolve the topic's problem.",
+                    )
+                    .of_topic(topic);
+            }
+        }
+        findings
+    }
+
+    fn compare(&mut self, sides: &Sides<'_>, is_moved: bool, findings: &mut Findings) {
+        let id = sides.id;
+        if is_moved {
+            findings.note(id, "the group has moved to this cluster");
+        } else {
+            sides.report(findings);
+        }
+        if sides.source.offsets.error.is_some() {
+            return;
+        }
+
+        let mut last_copied = self.known.last_copied.remove(id).unwrap_or_default();
+        last_copied.retain(|topic, _| sides.pass.copy(topic).is_some_and(|topic| is_moved || !topic.is_read_only()));
+        for topic in sides.topics().filter(|topic| is_moved || !topic.is_read_only()) {
+            sides.find_later_commits(topic, &mut last_copied, findings);
+        }
+
+        let has_failed = sides.local.error.is_some() || (sides.refusal.is_some() && !sides.has_local_members());
+        if sides.topics().next().is_none() && !has_failed {
+            self.known.copied.remove(id);
+            return;
+        }
+
+        self.known.copied.insert(id.to_owned(), sides.source.kind);
+        if !last_copied.is_empty() {
+            self.known.last_copied.insert(id.to_owned(), last_copied);
+        }
+    }
+
+    /// An administrator may have returned a moved group during the round.
+    async fn store(&mut self, pass: Pass<'_>, moving: &BTreeSet<&str>) -> Result<(), LinkError> {
+        let known = &mut self.known;
+        known.copied.retain(|id, _| pass.cx.settings.selects_group(id));
+        known.last_copied.retain(|id, _| known.copied.contains_key(id));
+
+        let interval_ms = known.copied.len() as u128 * STORE_INTERVAL_MS_PER_GROUP;
+        if moving.is_empty() && self.stored_at.is_some_and(|at| at.elapsed().as_millis() < interval_ms) {
+            return Ok(());
+        }
+        self.stored_at = Some(Instant::now());
+
+        documents::update(&*pass.cx.host, &pass.cx.link, GROUPS, |stored: &mut KnownGroups| {
+            stored.copied.clone_from(&known.copied);
+            stored.last_copied.clone_from(&known.last_copied);
+            stored.moved.extend(moving.iter().copied().map(str::to_owned));
+        })
+        .await
+    }
+}

@@ -1,0 +1,61 @@
+//! When a group may move to this cluster before its topics are promoted.
+
+use millrace_metadata::{ApiError, ErrorCode};
+
+use super::compare::Sides;
+use super::samples::Samples;
+use crate::follow::pass::Pass;
+
+/// Checks that the group's offsets at the source are final, and that their records have been copied.
+pub(super) fn check_source(pass: Pass<'_>, samples: &Samples, id: &str) -> Result<(), ApiError> {
+    let Some(group) = pass.groups.groups.get(id) else {
+        let is_listed = pass.groups.failures.is_empty() && pass.snapshot.has_all_groups;
+        return Err(if is_listed {
+            not_copied(id)
+        } else {
+            waits(id, "a broker of the source does not list its groups")
+        });
+    };
+
+    if group.has_members {
+        return Err(waits(id, "it has members at the source"));
+    }
+    if let Some(code) = group.offsets.error.or(group.offsets.topic_errors.values().next().copied()) {
+        return Err(waits(id, &format!("the source does not return its offsets ({})", code.name())));
+    }
+    if let Some(topic) = group.offsets.topics.keys().find(|topic| pass.lacks_copy(topic)) {
+        return Err(waits(id, &format!("its topic {topic} is not copied")));
+    }
+    if group.offsets.topics.keys().all(|topic| pass.copy(topic).is_none()) {
+        return Err(not_copied(id));
+    }
+
+    for (name, index, position) in group.offsets.iter() {
+        if let Some(topic) = pass.copy(name)
+            && samples.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index))) != Some(position)
+        {
+            let awaited = samples.awaited().pop_first().unwrap_or(name);
+            return Err(waits(id, &format!("its offsets wait for the records of {awaited}")));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn check_arrival(sides: &Sides<'_>) -> Result<(), ApiError> {
+    match sides.topics().find(|topic| topic.is_read_only() && !sides.has_arrived(topic)) {
+        None => Ok(()),
+        Some(_) if sides.has_local_members() => {
+            Err(waits(sides.id, "it has members here, and other offsets than the source"))
+        }
+        Some(topic) => Err(waits(sides.id, &format!("its offsets of {} are not copied", topic.name))),
+    }
+}
+
+fn waits(id: &str, cause: &str) -> ApiError {
+    ApiError::new(ErrorCode::OffsetNotAvailable, format!("The group {id} cannot move yet: {cause}."))
+}
+
+fn not_copied(id: &str) -> ApiError {
+    let why = format!("The link copies no offsets of the group {id}; check its name, and the link's patterns.");
+    ApiError::new(ErrorCode::InvalidRequest, why)
+}

@@ -1,0 +1,101 @@
+//! Decides which offsets of one group to commit on this cluster.
+
+use std::collections::BTreeSet;
+
+use millrace_metadata::link::{COPIED_OFFSET_EPOCH, MOVED_OFFSET_EPOCH};
+use millrace_metadata::{TopicId, TopicImage};
+
+use super::samples::Samples;
+use crate::documents;
+use crate::follow::pass::{Pass, is_followed};
+use crate::group_offsets::{GroupOffsets, GroupType, Position};
+use crate::local::Commit;
+use crate::source::groups::SourceGroup;
+
+const DELETED: Position = Position { offset: -1, metadata: String::new() };
+
+pub(super) struct OffsetPlanner<'a> {
+    pub pass: Pass<'a>,
+    pub samples: &'a Samples,
+    /// The topics of a promotion, if they have all records of the source. They get its present offsets.
+    pub complete: &'a BTreeSet<TopicId>,
+    /// The groups that move now. The source's offsets replace any others.
+    pub moving: &'a BTreeSet<&'a str>,
+}
+
+impl OffsetPlanner<'_> {
+    pub fn plan(&self, id: &str, source: &SourceGroup, local: &GroupOffsets) -> Vec<Commit> {
+        let is_moving = self.moving.contains(id);
+        let mut commits = Vec::new();
+
+        for (name, index, current) in source.offsets.iter() {
+            let Some(topic) = self.pass.copy(name).filter(|topic| is_followed(topic)) else { continue };
+            let here = local.get(name, index);
+            let Some(position) = self.wanted(id, topic, index, current, here) else { continue };
+
+            // A trial run of a share group may have acknowledged records after its start offset.
+            let is_last = is_moving || self.complete.contains(&topic.id);
+            let has_moved = is_moving || self.has_moved(id, (topic.id, index));
+            if is_last || has_moved || here != Some(&position) {
+                let leader_epoch = if has_moved { MOVED_OFFSET_EPOCH } else { COPIED_OFFSET_EPOCH };
+                commits.push(Commit { topic: name.to_owned(), index, position, leader_epoch });
+            }
+        }
+
+        // The group coordinator knows which offsets a link has written, and the share coordinator does not.
+        if source.kind == GroupType::Consumer && documents::are_enabled(self.pass.image) {
+            for (name, index, _) in local.iter() {
+                let is_deleted = source.offsets.error_of(name).is_none() && source.offsets.get(name, index).is_none();
+                if is_deleted
+                    && self.pass.copy(name).is_some_and(|topic| is_followed(topic) && self.is_intact(topic, index))
+                {
+                    commits.push(Commit {
+                        topic: name.to_owned(),
+                        index,
+                        position: DELETED,
+                        leader_epoch: COPIED_OFFSET_EPOCH,
+                    });
+                }
+            }
+        }
+        commits
+    }
+
+    fn wanted(
+        &self,
+        id: &str,
+        topic: &TopicImage,
+        index: i32,
+        current: &Position,
+        here: Option<&Position>,
+    ) -> Option<Position> {
+        let copy = self.pass.ends.partition(topic, index)?;
+        let released = self.samples.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
+        let wanted = if self.complete.contains(&topic.id) { Some(current) } else { released };
+
+        // Without an offset in the log, a consumer would start at its end by default.
+        let start = copy.log_start_offset.min(current.offset);
+        if self.samples.is_overdue(self.pass) && wanted.is_none_or(|wanted| wanted.offset < start) {
+            return here
+                .is_none_or(|here| here.offset < start)
+                .then_some(Position { offset: start, metadata: String::new() });
+        }
+
+        // A consumer would take an offset beyond the end for a truncation, and reset it.
+        wanted.map(|wanted| Position { offset: wanted.offset.min(copy.high_watermark), ..wanted.clone() })
+    }
+
+    /// Without topic ids, only its end shows that the source has lost a topic, and the offsets with it.
+    fn is_intact(&self, topic: &TopicImage, index: i32) -> bool {
+        let sides = self.pass.snapshot.ends.get(&topic.name, index).zip(self.pass.ends.partition(topic, index));
+        let has_id = topic.copy.as_ref().is_some_and(|copy| !copy.source_id.is_zero());
+        has_id || sides.is_some_and(|(source, copy)| source.high_watermark >= copy.high_watermark)
+    }
+
+    /// The group coordinator also notices a change that this broker has not seen, once the feature level allows it.
+    fn has_moved(&self, id: &str, partition: (TopicId, i32)) -> bool {
+        let [before, after] =
+            [&self.samples.replaced, &self.samples.released].map(|it| it.as_ref()?.get(id, partition));
+        before.zip(after).is_some_and(|(before, after)| before.offset != after.offset)
+    }
+}

@@ -1,0 +1,109 @@
+//! One round: reads the source, changes what differs here, and records what still does.
+
+use millrace_metadata::ErrorCode;
+use millrace_metadata::link::{LinkCommand, LinkState};
+
+use super::checkpoints::Checkpoints;
+use super::groups::{self, Goals, GroupSync};
+use super::pass::Pass;
+use super::promotion::{Promotion, promoting};
+use super::records::Standstills;
+use super::{acls, missing, quotas, topics};
+use crate::comparison::{Comparison, Kind};
+use crate::context::Context;
+use crate::error::LinkError;
+use crate::findings::Findings;
+use crate::group_offsets::Stability;
+use crate::source::access::RIGHTS_REMEDY;
+use crate::source::snapshot::Snapshot;
+use crate::{differences, gaps};
+
+const SOURCE_REMEDY: &str = "The link retries by itself. Every broker here must reach the source's \
+    advertised.listeners. If the source's address or credentials have changed, run `millrace link alter`.";
+
+/// What the rounds of one coordinator remember.
+#[derive(Default)]
+pub(super) struct Rounds {
+    groups: GroupSync,
+    checkpoints: Checkpoints,
+    standstills: Standstills,
+}
+
+impl Rounds {
+    /// Returns the command that ends a promotion. A step that fails does not keep the later ones from running.
+    pub async fn run(
+        &mut self,
+        cx: &Context,
+        goals: &mut Goals,
+        comparison: &mut Comparison,
+    ) -> Result<Option<LinkCommand>, LinkError> {
+        let began_ms = cx.host.now_ms();
+        let promoted = promoting(&cx.host.image(), cx.link.id);
+        let is_active = cx.link.state == LinkState::Active;
+
+        // The offsets come first, so that the snapshot has every topic and record that was written before them.
+        let stability =
+            if promoted.is_empty() && goals.moves.is_empty() { Stability::Committed } else { Stability::Stable };
+        let groups = self.groups.read(cx, stability).await?;
+        let (client, metadata) = cx.source.metadata(None).await?;
+        let snapshot = Snapshot::take(client, metadata, &cx.host.image(), &cx.settings, Some(cx.link.id)).await?;
+
+        if is_active {
+            // A new topic's denials must be here before its records.
+            let followed = acls::follow(cx, &snapshot, self.groups.known(), comparison).await;
+            let has_acls = record(comparison, Kind::Acl, followed);
+            record(comparison, Kind::Quota, quotas::follow(cx, &snapshot).await);
+            *comparison.differences.of(Kind::Topic) = topics::follow(cx, &snapshot, has_acls).await?;
+        } else {
+            comparison.differences.retain(|kind, _| !matches!(kind, Kind::Acl | Kind::Quota | Kind::Settings));
+            *comparison.differences.of(Kind::Topic) = topics::find_uncopied(cx, &snapshot);
+        }
+
+        let image = cx.host.image();
+        let ends = cx.local.ends(&image, &cx.link).await;
+        let pass = Pass { cx, began_ms, groups: &groups, snapshot: &snapshot, image: &image, ends: &ends };
+        *comparison.differences.of(Kind::Records) = self.standstills.compare(pass, comparison);
+        comparison.compared_ms = Some(began_ms);
+
+        if is_active {
+            record(comparison, Kind::Settings, groups::settings::follow(pass, self.groups.known()).await);
+        }
+
+        let promotion = Promotion::new(pass, promoted);
+        goals.complete = promotion.as_ref().map(Promotion::complete_topics).unwrap_or_default();
+        let followed = self.groups.follow(pass, goals, comparison).await;
+        record(comparison, Kind::Group, followed);
+
+        let upkeep = [
+            self.checkpoints.advance(pass).await,
+            missing::delete_copies(pass).await,
+            gaps::forget_deleted_copies(&*cx.host, &cx.link).await,
+        ];
+        for error in upkeep.into_iter().filter_map(Result::err) {
+            report_failure(comparison, &error);
+        }
+
+        let Some(promotion) = promotion else { return Ok(None) };
+        promotion.decide(&differences::all(&image, &cx.link, comparison), &mut self.groups, goals.has_offsets).await
+    }
+}
+
+/// A step that fails keeps its former findings. Returns whether it has succeeded.
+fn record(comparison: &mut Comparison, kind: Kind, result: Result<Findings, LinkError>) -> bool {
+    let is_ok = result.is_ok();
+
+    match result {
+        Ok(findings) => *comparison.differences.of(kind) = findings,
+        Err(error) => report_failure(comparison, &error),
+    }
+    is_ok
+}
+
+pub(super) fn report_failure(comparison: &mut Comparison, error: &LinkError) {
+    let remedy = match error {
+        LinkError::Source(cause) if cause.code() == Some(ErrorCode::ClusterAuthorizationFailed) => RIGHTS_REMEDY,
+        LinkError::Source(_) | LinkError::Settings(_) => SOURCE_REMEDY,
+        LinkError::Unsuitable(_) | LinkError::Local(_) | LinkError::Refused(_) => "The link retries by itself.",
+    };
+    comparison.differences.of(Kind::Source).problem("", error, remedy);
+}
