@@ -184,6 +184,16 @@ fn a_promotion_without_a_comparison_is_detected() {
 }
 
 #[test]
+fn an_offset_that_arrives_before_its_results_is_detected() {
+    assert_rule_breaks(LINK_SEEDS, Mutation::CopiesOffsetsEarly, ledger::RESULTS_FIRST, &[]);
+}
+
+#[test]
+fn a_grant_without_its_denial_is_detected() {
+    assert_rule_breaks(LINK_SEEDS, Mutation::DropsLiteralDenials, ledger::acls::WHOLE_RULES, &[]);
+}
+
+#[test]
 fn a_promotion_with_open_transactions_is_detected() {
     let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteByForce) };
     assert_rule_breaks(LINK_SEEDS, Mutation::PromotesOpenTransactions, ledger::NONE_OPEN, &[promotion]);

@@ -98,6 +98,10 @@ pub enum Mutation {
     PromotesWithoutComparison,
     /// A forced promotion aborts no transaction.
     PromotesOpenTransactions,
+    /// A link copies a group's offset without waiting for the records of other partitions.
+    CopiesOffsetsEarly,
+    /// A link copies grants without the literal denials that limit them.
+    DropsLiteralDenials,
     /// A leader acknowledges DeleteRecords at once, and the controller does not store it.
     DeletesOnlyLocally,
     /// An election waits for no stopped replica.

@@ -1,5 +1,6 @@
 //! A link whose source is the simulated cluster itself: the tasks of `broker/storage/link`.
 
+pub mod acls;
 pub mod context;
 mod copying;
 mod following;

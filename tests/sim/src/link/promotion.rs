@@ -1,21 +1,25 @@
 //! The managing broker's task that copies the group's offset and completes promotions.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
+use millrace_link::{OffsetBarrier, PartitionProgress};
 use millrace_metadata::link::{COPIED_OFFSET_EPOCH, CopyRef, CopyState, LinkCommand, MOVED_OFFSET_EPOCH};
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::{Image, NodeId, TopicId};
 
 use super::GROUP;
 use super::context::{Context, Copied};
 use super::following::{INTERVAL_MS, next_round};
 use crate::mutation::Mutation;
 use crate::net::Addr;
-use crate::plan::{SHARED, original};
-use crate::rpc::{Ends, OffsetRequest, Request, Response};
+use crate::plan::{COPIES, SHARED, original};
+use crate::rpc::{Ends, OffsetRequest, Request, Response, Tp};
 
 struct Promoter {
     cx: Rc<Context>,
+    /// Has the group's offset, with the copy that it is for.
+    barrier: OffsetBarrier<Tp, (TopicId, i64)>,
     /// The group's offset at the source when it was last copied.
     source_offset: Option<i64>,
     /// The last commit, unless its outcome is unknown.
@@ -23,7 +27,7 @@ struct Promoter {
 }
 
 pub async fn copy_offsets_and_promote(cx: Rc<Context>) {
-    let mut task = Promoter { cx, source_offset: None, committed: None };
+    let mut task = Promoter { cx, barrier: OffsetBarrier::default(), source_offset: None, committed: None };
     loop {
         next_round(&task.cx, INTERVAL_MS).await;
 
@@ -113,7 +117,11 @@ impl Promoter {
         let Some(copied) = copies.iter().find(|copied| original(&copied.topic.name) == SHARED) else { return Some(()) };
 
         let fetch = OffsetRequest::fetch(GROUP, SHARED, copied.copy.source_id);
-        let offset = self.ask_coordinator(image, fetch).await?;
+        let mut offset = self.ask_coordinator(image, fetch).await?;
+        if copied.copy.state == CopyState::Copying && self.cx.mutation != Some(Mutation::CopiesOffsetsEarly) {
+            let progress = self.progress(image).await?;
+            offset = self.barrier.advance((copied.topic.id, offset), &progress).filter(|it| it.0 == copied.topic.id)?.1;
+        }
         let high_watermark = self.cx.ends(image, (copied.topic.id, 0)).await?.high_watermark;
 
         let has_moved = self.source_offset.is_some_and(|last| last != offset);
@@ -133,6 +141,23 @@ impl Promoter {
         self.source_offset = Some(offset);
         self.committed = Some((copied.reference(), capped));
         Some(())
+    }
+
+    /// Of partition 0 of each copy, which has the group's input or its results.
+    async fn progress(&self, image: &Image) -> Option<BTreeMap<Tp, PartitionProgress>> {
+        let mut all = BTreeMap::new();
+        for (name, _) in COPIES {
+            let topic = image.topic(name)?;
+            let source = (topic.copy.as_ref()?.source_id, 0);
+
+            let source_end = self.cx.ends(image, source).await.map(|ends| ends.high_watermark);
+            if !self.cx.confirms_leader(image, source).await {
+                return None;
+            }
+            let copied_stable = self.cx.ends(image, (topic.id, 0)).await.map(|ends| ends.last_stable);
+            all.insert((topic.id, 0), PartitionProgress { source_end, copied_stable });
+        }
+        Some(all)
     }
 
     async fn ask_coordinator(&self, image: &Image, request: OffsetRequest) -> Option<i64> {

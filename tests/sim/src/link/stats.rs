@@ -29,12 +29,19 @@ pub enum LinkCount {
     LocalRecords,
     /// Fetches of the group's offset after a planned promotion that had to return the source's.
     MovedGroups,
+    /// Commits of the link that had to follow the records of another topic.
+    OrderedOffsets,
+    /// Changes of the ACLs, by copy: those compared with the source's, and those that had to spare the copy.
+    CopiedRules,
+    KeptRules,
     /// Partitions that were still copying at the end, and equal to their sources.
     Converged,
 }
 
 /// The states that a few seeds reach.
-pub const COMMON: [LinkCount; 6] = [
+pub const COMMON: [LinkCount; 8] = [
+    LinkCount::OrderedOffsets,
+    LinkCount::CopiedRules,
     LinkCount::CopiedRecords,
     LinkCount::Tails,
     LinkCount::PlannedPromotions,
@@ -43,7 +50,8 @@ pub const COMMON: [LinkCount; 6] = [
     LinkCount::Converged,
 ];
 
-pub const RARE: [LinkCount; 12] = [
+pub const RARE: [LinkCount; 13] = [
+    LinkCount::KeptRules,
     LinkCount::CompactedOffsets,
     LinkCount::ForcedPromotions,
     LinkCount::MovedGroups,

@@ -12,14 +12,14 @@ use millrace_replica::{Partition, ReplicaManager};
 
 use super::context::{Context, Copied};
 use super::stats::LinkCount;
-use super::{LinkPlan, copying, following, promotion};
+use super::{LinkPlan, acls, copying, following, promotion};
 use crate::mutation::Mutation;
 use crate::rpc::Tp;
 
 pub struct LinkTasks {
     pub cx: Rc<Context>,
     /// These work only on the live broker with the lowest id.
-    managing: [LocalBoxFuture<'static, ()>; 3],
+    managing: [LocalBoxFuture<'static, ()>; 4],
     /// By partition, leader epoch and version of the copy. Each ends by itself, so a late response still reaches it.
     copying: BTreeMap<(Tp, i32, i32), LocalBoxFuture<'static, ()>>,
     /// The leader epochs in which the copied transactions were aborted.
@@ -46,7 +46,8 @@ impl LinkTasks {
             notes: RefCell::default(),
         });
 
-        let managing: [LocalBoxFuture<'static, ()>; 3] = [
+        let managing: [LocalBoxFuture<'static, ()>; 4] = [
+            Box::pin(acls::follow_acls(cx.clone())),
             Box::pin(following::follow_topics(cx.clone())),
             Box::pin(following::report_progress(cx.clone())),
             Box::pin(promotion::copy_offsets_and_promote(cx.clone())),

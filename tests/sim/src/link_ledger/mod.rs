@@ -1,5 +1,6 @@
 //! The invariants of a copy's states: why it fails, and what its promotion keeps.
 
+pub mod acls;
 pub mod history;
 
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ pub const READ_ONLY: &str = "a copy refuses writes until it is promoted";
 pub const NONE_OPEN: &str = "no copied transaction is open after a promotion";
 pub const COMPLETE: &str = "a planned promotion loses nothing";
 pub const GROUP_MOVES: &str = "a group neither skips nor repeats records";
+pub const RESULTS_FIRST: &str = "no offset is copied before the records that were written before it";
 pub const REPORTED: &str = "a copy equals its source, or has failed";
 
 type Checked = Result<(), Violation>;
@@ -61,6 +63,8 @@ impl LinkLedger {
 
     /// Checks the changes of the copies' states in one entry.
     pub fn on_commit(&mut self, was: &Image, is: &Image, check: &Checker) -> Checked {
+        acls::check(was, is, &mut self.stats)?;
+
         for copied in Copied::all(is) {
             let Some(before) = was.topic_by_id(&copied.topic.id) else { continue };
             self.stats.add(LinkCount::AddedPartitions, before.partitions.len() < copied.topic.partitions.len());

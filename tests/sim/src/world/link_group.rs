@@ -1,5 +1,7 @@
 //! A group that commits offsets of the link's source, sometimes rewinds, and moves to the copy after its promotion.
 
+use std::collections::BTreeMap;
+
 use millrace_metadata::link::CopyState;
 use millrace_metadata::{Image, TopicId};
 use rand::Rng;
@@ -9,7 +11,7 @@ use crate::invariants::Violation;
 use crate::link::GROUP;
 use crate::link::promotion::coordinator;
 use crate::link::stats::LinkCount;
-use crate::link_ledger::GROUP_MOVES;
+use crate::link_ledger::{GROUP_MOVES, RESULTS_FIRST};
 use crate::net::Addr;
 use crate::plan::{COPIES, SHARED};
 use crate::rpc::{CallId, OffsetRequest, Purpose, Request, Response, Target};
@@ -18,6 +20,8 @@ use crate::world::{Event, World};
 const MAX_PAUSE_US: u64 = 200_000;
 const TIMEOUT_US: u64 = 700_000;
 const COPY: &str = COPIES[0].0;
+/// Its partition 0 stands for the group's results.
+const RESULTS: &str = COPIES[1].0;
 
 /// What is certain about the group's offset at the source.
 #[derive(Default)]
@@ -30,12 +34,16 @@ pub struct SourceOffset {
     acknowledged: Option<(TopicId, i64)>,
     /// That offset when a planned promotion began, unless a commit has followed.
     promoted: Option<i64>,
+    /// By offset, as of its first commit: the copy of the results, and the committed end of its source.
+    results: BTreeMap<i64, Option<(TopicId, usize)>>,
 }
 
 impl SourceOffset {
     pub fn on_request(&mut self, call: CallId, request: &OffsetRequest) {
         if request.topic == SHARED && request.commit.is_some() {
-            *self = SourceOffset { call: self.call, last_served: Some(call), ..SourceOffset::default() };
+            self.last_served = Some(call);
+            self.acknowledged = None;
+            self.promoted = None;
         }
     }
 
@@ -85,6 +93,10 @@ impl World {
         let source = image.topic_id(SHARED)?;
         let end = self.check.histories[&(source, 0)].committed.len() as i64;
         let offset = self.rng.random_range((end - 10).max(0)..=end);
+        let results = image.topic(RESULTS).and_then(|topic| {
+            Some((topic.id, self.check.histories.get(&(topic.copy.as_ref()?.source_id, 0))?.committed.len()))
+        });
+        self.source_offset.results.entry(offset).or_insert(results);
         Some(OffsetRequest { commit: Some(offset), ..OffsetRequest::fetch(GROUP, SHARED, source) })
     }
 
@@ -105,6 +117,30 @@ impl World {
         let known = &mut self.source_offset;
         if known.last_served == known.call {
             known.acknowledged = Some((request.topic_id, offset));
+        }
+        Ok(())
+    }
+
+    /// For a request of the link. A forced promotion could follow at any time.
+    pub fn check_link_commit(&mut self, request: &OffsetRequest) -> Result<(), Violation> {
+        let Some((results, end)) = request.commit.and_then(|offset| *self.source_offset.results.get(&offset)?) else {
+            return Ok(());
+        };
+
+        for topic in [results, request.topic_id] {
+            let copy = self.controller.image().topic_by_id(&topic).and_then(|topic| topic.copy.as_ref());
+            if copy.is_none_or(|copy| [topic, copy.source_id].iter().any(|id| self.check.is_loss_allowed(&(*id, 0)))) {
+                return Ok(());
+            }
+        }
+
+        let copied = self.check.histories[&(results, 0)].committed.len();
+        self.link.stats.add(LinkCount::OrderedOffsets, end > 0);
+        if copied < end {
+            return Err(Violation::new(
+                RESULTS_FIRST,
+                format!("{request:?} needs {end} results, and {copied} are copied"),
+            ));
         }
         Ok(())
     }

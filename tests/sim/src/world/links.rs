@@ -14,7 +14,7 @@ use crate::link::tasks::LinkTasks;
 use crate::link::{LINK, LinkPlan};
 use crate::net::Addr;
 use crate::plan::is_copy;
-use crate::rpc::{CallId, Ends, LinkRequest, LinkResponse, Purpose, Query, Response, Tp};
+use crate::rpc::{CallId, Ends, LinkRequest, LinkResponse, Purpose, Query, Request, Response, Tp};
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 40_000;
@@ -77,6 +77,9 @@ impl World {
             self.touch(id);
         }
         for (ticket, to, request) in cx.unsent.take() {
+            if let Request::Group(request) = &request {
+                self.check_link_commit(request)?;
+            }
             self.call((Addr::Node(id), to), request, Purpose::Link { ticket }, TIMEOUT_US);
         }
         Ok(())
