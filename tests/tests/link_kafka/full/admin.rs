@@ -1,6 +1,7 @@
 //! Admin requests to a cluster of one node, in versions that Kafka 2.8 supports.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -12,6 +13,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::cluster::Cluster;
+use millrace_tests::harness::program;
+
+use crate::applications::process::run;
 
 const TIMEOUT_MS: i32 = 60_000;
 const TOPIC_RESOURCE: i8 = 2;
@@ -70,4 +74,9 @@ pub fn settings(cluster: &Cluster, topic: &str) -> Result<BTreeMap<String, Strin
     ensure!(response.results[0].error_code == 0, "{response:?}");
     let own = response.results[0].configs.iter().filter(|config| config.config_source == DYNAMIC_TOPIC_CONFIG);
     Ok(own.map(|config| (config.name.to_string(), config.value.as_deref().unwrap_or_default().to_owned())).collect())
+}
+
+/// Runs `millrace` with the words of `line` against either kind of cluster.
+pub fn administer(cluster: &Cluster, line: &str) -> Result<()> {
+    run(Command::new(program("millrace")).args(["-b", &cluster.bootstrap()]).args(line.split(' ')))
 }

@@ -16,10 +16,12 @@ macro_rules! on_releases {
 
 mod admin;
 mod applications;
+mod cut_over;
 mod lagging_group;
 mod logs;
 mod old_formats;
 mod secured;
+mod sources;
 mod topics;
 
 use super::records_and_a_group_move;

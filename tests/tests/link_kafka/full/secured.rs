@@ -17,7 +17,7 @@ use crate::link_kafka::writer::Writer;
 on_releases!(a_jks_store_works_and_acls_and_quotas_follow: v4_3 = V4_3);
 on_releases!(a_pkcs12_store_works_and_acls_and_quotas_follow: v3_9 = V3_9);
 
-const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
+pub const SCRAM: &str = "org.apache.kafka.common.security.scram.ScramLoginModule required";
 const PASSWORD: &str = "hush-4711";
 const ACL_TOOL: &str = "org.apache.kafka.tools.AclCommand";
 const CONFIG_TOOL: &str = "org.apache.kafka.tools.ConfigCommand";
@@ -36,7 +36,7 @@ fn a_pkcs12_store_works_and_acls_and_quotas_follow(release: Release) -> Result<(
 }
 
 /// Plaintext clients are super users.
-fn with_authorizer(plan: Plan) -> Plan {
+pub fn with_authorizer(plan: Plan) -> Plan {
     plan.set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", "User:ANONYMOUS")
 }
