@@ -135,6 +135,23 @@ groups:
         annotations:
           summary: 'The link {{ $labels.link }} does not copy everything'
           description: '`millrace link status` names the cause.'
+      - alert: MillraceLinkLagging
+        expr: max by (link) (millrace_link_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The link {{ $labels.link }} is {{ $value | humanizeDuration }} behind its source'
+          description: A forced promotion could lose the writes of that period. `millrace link status` shows which topics lag.
+      - alert: MillraceLinkStale
+        expr: >-
+          max by (link) (
+            millrace_link_fetch_age_seconds > 300 or millrace_link_comparison_age_seconds > 300 or millrace_link_paused > 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The link {{ $labels.link }} is paused, or gets no response from its source'
+          description: Its lag in offsets and its problems are out of date. `millrace link status` names the cause.
       - alert: MillraceTransactionOpenTooLong
         expr: millrace_transaction_oldest_open_seconds > 600
         labels: {severity: warning}
@@ -233,8 +250,8 @@ groups:
           summary: '{{ $labels.instance }} omits {{ $value }} series'
           description: Raise `metrics.max.series`, lower `metrics.level`, or name topics in `metrics.exclude.topics`.
       - alert: MillracePanics
-        expr: increase(millrace_connections_panicked_total[1h]) > 0
+        expr: increase(millrace_panics_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: A panic in {{ $labels.instance }} closed a connection
+          summary: A task or thread of {{ $labels.instance }} panicked
           description: Please report it, and include the node's log.

@@ -5,7 +5,7 @@ mod backup_cut;
 mod backup_load;
 mod file_systems;
 mod histories;
-mod ledger;
+pub mod ledger;
 mod lost_quorum;
 mod matrix;
 mod node_snapshots;
@@ -78,7 +78,7 @@ fn scratch(cluster: &Cluster, id: i32, name: &str) -> PathBuf {
 }
 
 /// Flips a bit in the first file of `dir` that contains `text`. Returns the file's path and intact contents.
-fn flip(dir: &Path, extension: &str, text: &[u8]) -> Result<(PathBuf, Vec<u8>)> {
+pub fn flip(dir: &Path, extension: &str, text: &[u8]) -> Result<(PathBuf, Vec<u8>)> {
     let paths = fs::read_dir(dir)?.flatten().map(|entry| entry.path());
     for path in paths.filter(|path| path.extension().is_some_and(|found| found == extension)) {
         let intact = fs::read(&path)?;

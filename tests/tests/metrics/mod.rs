@@ -1,6 +1,7 @@
 //! Metrics and the other HTTP endpoints: the metrics reference, consumer lag, dashboards for Kafka and Amazon MSK,
 //! large scrapes, OpenTelemetry export and CPU profiles.
 
+mod alerts;
 mod clients;
 mod collector;
 mod grafana;

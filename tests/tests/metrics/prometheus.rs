@@ -103,16 +103,15 @@ impl Prometheus {
     }
 }
 
-fn promtool(args: &[&str]) {
+pub fn promtool(args: &[&str]) {
     let output = require::command("promtool").args(args).current_dir(repo_root()).output().unwrap();
     let text = [output.stdout, output.stderr].concat();
     assert!(output.status.success(), "promtool {args:?}:\n{}", String::from_utf8_lossy(&text));
 }
 
 #[test]
-fn alerts_fire_when_they_should_and_not_otherwise() {
+fn the_rule_files_are_valid() {
     promtool(&["check", "rules", "docker/prometheus/rules/alerts.yml", "docker/prometheus/rules/records.yml"]);
-    promtool(&["test", "rules", "tests/tests/metrics/alerts.yml"]);
 }
 
 /// Every expression that the dashboard shows, for all nodes, topics and groups.

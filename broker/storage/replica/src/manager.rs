@@ -200,11 +200,11 @@ impl ReplicaManager {
         replicas.filter_map(|replica| replica.online().cloned()).collect()
     }
 
-    /// How many partitions are online.
+    /// How many partitions are online, in a directory that has not failed since.
     pub fn online(&self) -> usize {
         let table = self.table.read();
         let replicas = table.ids.values().flat_map(|t| t.partitions.values());
-        replicas.filter(|replica| replica.online().is_some()).count()
+        replicas.filter(|replica| replica.online().is_some_and(|partition| !partition.log_dir().is_offline())).count()
     }
 
     /// Traffic per topic, sorted by name, and the broker's total since startup.
