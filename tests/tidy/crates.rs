@@ -42,7 +42,7 @@ pub const CRATES: &[(&str, &str)] = &[
     ),
     (
         "broker/api",
-        "config controller core groups leases log logging metadata net records regex replica security share state \
+        "config controller core groups leases link log logging metadata net records regex replica security share state \
          transactions wire",
     ),
     ("broker/compat", "client"),

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::requests::coordinator;
 use crate::admin::findings::show;
+use crate::command::Cx;
 use crate::error::{Error, check};
 use crate::output::{Columns, Page, Row};
 
@@ -54,6 +55,14 @@ impl Comparison {
             is_fresh: response.is_fresh,
             differences: response.differences.into_iter().map(Difference::from).collect(),
             left_behind: response.left_behind.into_iter().map(Difference::from).collect(),
+        })
+    }
+
+    /// For a report that must also appear while the coordinator fails.
+    pub async fn fetch_or_warn(cx: &mut Cx, client: &Client, link: &Link, wait: Duration) -> Comparison {
+        Comparison::fetch(client, link, wait).await.unwrap_or_else(|error| {
+            cx.warn(&error);
+            Comparison { is_fresh: false, ..Comparison::of_findings(link) }
         })
     }
 

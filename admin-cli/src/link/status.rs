@@ -149,10 +149,10 @@ impl Subcommand for Status {
             cx.warn(error);
         }
         let link = only_link(&mut report, self.name.as_deref().unwrap_or_default())?;
-        let comparison = Comparison::fetch(&client, &link, SHORT_WAIT).await?;
+        let comparison = Comparison::fetch_or_warn(cx, &client, &link, SHORT_WAIT).await;
         if !comparison.is_fresh && link.state == link_state::ACTIVE {
             let what =
-                format!("the comparison with the source takes more than {SHORT_WAIT:?}, so this is the last one");
+                format!("no comparison with the source has ended within {SHORT_WAIT:?}, so this is the last one");
             cx.warn(&Error::failed(what, "If the time of the last refresh stays the same, check the source."));
         }
 

@@ -63,7 +63,7 @@ impl Subcommand for Promote {
         } else {
             describe_refreshed(&client, &self.name).await?
         };
-        let before = compare(cx, &client, &link, SHORT_WAIT).await;
+        let before = Comparison::fetch_or_warn(cx, &client, &link, SHORT_WAIT).await;
         let link = describe(&client, &self.name).await?;
         self.filter.check(&link)?;
 
@@ -82,7 +82,7 @@ impl Subcommand for Promote {
         let link = self.promote(&client, &mut latest).await?;
 
         // The promotion ends the comparison of offsets and ACLs, so those findings come from before it.
-        let mut after = compare(cx, &client, &link, Duration::ZERO).await;
+        let mut after = Comparison::fetch_or_warn(cx, &client, &link, Duration::ZERO).await;
         let known: BTreeSet<String> = after.differences.iter().map(Difference::text).collect();
         latest.differences.retain(|it| {
             matches!(it.kind.as_str(), "acl" | "quota" | "settings" | "group") && !known.contains(&it.text())
@@ -90,11 +90,6 @@ impl Subcommand for Promote {
         after.differences.extend(latest.differences);
         Ok(Promoted::new(&link, after, &self.filter, self.force, false))
     }
-}
-
-/// For the report, whose failure must not prevent a promotion or hide its success.
-async fn compare(cx: &mut Cx, client: &Client, link: &Link, wait: Duration) -> Comparison {
-    Comparison::fetch(client, link, wait).await.inspect_err(|error| cx.warn(error)).unwrap_or_default()
 }
 
 /// What stands between the copies and their promotion.

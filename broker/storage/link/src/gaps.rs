@@ -33,10 +33,10 @@ pub(crate) async fn update(
     partition: (TopicId, i32),
     change: impl FnOnce(&mut Gaps),
 ) -> Result<(), LinkError> {
-    documents::update(host, link, &name(partition), change).await
+    documents::update(host, link, &name(partition.0, partition.1), change).await
 }
 
-fn name((topic, index): (TopicId, i32)) -> String {
+fn name(topic: TopicId, index: i32) -> String {
     format!("{PREFIX}{topic}/{index}")
 }
 
@@ -63,7 +63,7 @@ pub(crate) async fn forget_deleted_copies(host: &dyn LinkHost, link: &Link) -> R
 pub(crate) fn report(image: &Image, link: &Link, differences: &mut Differences) -> Result<(), LinkError> {
     for (id, index) in partitions(image, link) {
         let Some(topic) = image.topic_by_id(&id) else { continue };
-        let gaps: Gaps = documents::read(image, link, &name((id, index)))?;
+        let gaps: Gaps = documents::read(image, link, &name(id, index))?;
 
         if let Some(Range { start, end }) = gaps.deleted {
             let records = differences.of(Kind::Records);
