@@ -1,4 +1,4 @@
-//! Runs the applications of `application.py`. They use Python's librdkafka, because the tests' own lacks TLS and SCRAM.
+//! Runs `test_application.py`. It uses Python's librdkafka, because the tests' own lacks TLS and SCRAM.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -46,7 +46,7 @@ impl Applications {
     pub fn start(&mut self, names: &[&'static str], bootstrap: &str) -> Result<()> {
         for name in names {
             let mut python = Command::new(&self.python);
-            python.arg(repo_root().join("tests/tests/link_kafka/full/cut_over/application.py"));
+            python.arg(repo_root().join("tests/tests/link_kafka/full/cut_over/test_application.py"));
             python.args([name, bootstrap, &self.ca_file, PASSWORD]);
             self.running.insert(name, Process::start(&mut python, self.dir.path())?);
         }
