@@ -269,7 +269,7 @@ mod tests {
     use crate::table::{ROWS, Rule};
 
     /// They change nothing, and need the permission because they connect to another cluster.
-    const READ_ONLY: [&str; 3] = ["CheckLink", "CompareLink", "ReadLink"];
+    const READ_ONLY: [&str; 2] = ["CheckLink", "ReadLink"];
 
     #[test]
     fn every_api_that_needs_an_administrative_permission_is_listed() {

@@ -15,6 +15,8 @@ const TRANSACTION_WARNING_MS: i64 = 2_000;
 /// Kafka's default `transaction.max.timeout.ms`.
 const TRANSACTION_PROBLEM_MS: i64 = 900_000;
 const STALL_MS: i64 = 60_000;
+/// Longer than a leader change takes.
+const ERROR_MS: i64 = 10_000;
 
 /// For each partition that is behind: its high watermark, and since when it has that.
 #[derive(Default)]
@@ -39,8 +41,18 @@ impl Standstills {
                 let same = former.get(&(topic.id, index)).filter(|(before, _)| *before == end);
                 let since_ms = same.map_or(pass.began_ms, |(_, since_ms)| *since_ms);
                 self.0.insert((topic.id, index), (end, since_ms));
-                if local.is_none_or(|local| local.error.is_none()) {
-                    explain(pass, topic, source, end, pass.began_ms - since_ms, &mut findings);
+
+                let still_ms = pass.began_ms - since_ms;
+                match local.and_then(|local| local.error.as_ref()) {
+                    None => explain(pass, topic, source, end, still_ms, &mut findings),
+                    Some(error) if still_ms >= ERROR_MS => {
+                        findings.problem(
+                            &topic.name,
+                            format!("the copy makes no progress: {error}"),
+                            "The link retries by itself.",
+                        );
+                    }
+                    Some(_) => {}
                 }
             }
         }

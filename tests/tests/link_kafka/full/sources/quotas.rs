@@ -36,7 +36,8 @@ pub fn verify_waits_for_a_quota(clusters: &mut Clusters, name: &str) -> Result<(
 }
 
 fn has_quota_problem(status: &Value) -> bool {
-    status["topics"][0]["error"].as_str().is_some_and(|error| error.contains("quota"))
+    let mut findings = ["findings", "differences"].into_iter().filter_map(|list| status[list].as_array()).flatten();
+    findings.any(|finding| finding["severity"] == "problem" && finding.to_string().contains("quota"))
 }
 
 /// The batch exceeds the burst, so every response of Kafka is empty and throttled.
