@@ -93,6 +93,9 @@ fn an_input_offset_waits_for_results_in_a_topic_that_the_source_hides() -> Resul
 fn a_moved_group_has_its_last_offsets_and_follows_the_source_only_when_moved_back() -> Result<()> {
     let (mut pair, link) = following(&["billing"])?;
     let consumer = member(&pair.source, "billing", "orders")?;
+    names(&pair.target, "link move-group old biling --dry-run", 1, "biling")?;
+    run(&pair.target, "link status old")?;
+    run(&pair.target, "link move-group old billing --dry-run")?;
     names(&pair.target, "link move-group old billing --max-wait 1", 1, "billing")?;
 
     drop(consumer);

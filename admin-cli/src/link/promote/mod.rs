@@ -166,7 +166,8 @@ impl Promote {
 
             let mut wait = self.wait(&link, &topics, &mut quiet);
             if matches!(wait, Wait::Nothing) && !self.force {
-                *latest = Comparison::fetch(client, &link, LONG_WAIT).await?;
+                // If the coordinator fails, the comparison is not fresh, and the command waits for the next one.
+                *latest = Comparison::fetch(client, &link, LONG_WAIT).await.unwrap_or_default();
                 let began = Instant::now();
                 wait = self.reconcile(client, &topics, latest, &progress).await?;
                 progressed += began.elapsed();

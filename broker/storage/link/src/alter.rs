@@ -58,11 +58,16 @@ pub(crate) fn no_link(name: &str) -> ApiError {
     ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {name}."))
 }
 
-async fn return_groups(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequest) -> Result<(), LinkError> {
-    let known: KnownGroups = documents::read(&host.image(), link, GROUPS)?;
-    if let Some(id) = request.topics.iter().find(|id| !known.moved.contains(*id) && !known.copied.contains_key(*id)) {
+pub(crate) fn check_groups(image: &Image, link: &Link, groups: &[String]) -> Result<(), LinkError> {
+    let known: KnownGroups = documents::read(image, link, GROUPS)?;
+    if let Some(id) = groups.iter().find(|id| !known.moved.contains(*id) && !known.copied.contains_key(*id)) {
         return Err(ApiError::new(ErrorCode::InvalidRequest, format!("The link has no group {id}.")).into());
     }
+    Ok(())
+}
+
+async fn return_groups(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequest) -> Result<(), LinkError> {
+    check_groups(&host.image(), link, &request.topics)?;
     if request.validate_only {
         return Ok(());
     }

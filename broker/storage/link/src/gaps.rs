@@ -75,7 +75,7 @@ pub(crate) fn report(image: &Image, link: &Link, differences: &mut Differences) 
             records.note(&topic.name, format!("partition {index} skipped records between offsets {start} and {end}"));
         }
         if gaps.unverified_end.is_some() {
-            let what = "the source compacted records before they were copied, so the copy may have deleted keys";
+            let what = "the source compacted records before they were copied, so deleted keys may still be here";
             let remedy =
                 "Compare the keys once the copy has caught up. Otherwise the promotion takes the time for that.";
             let command = format!("millrace link verify {}", link.name);

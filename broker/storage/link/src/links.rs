@@ -174,7 +174,7 @@ impl Links {
             return Err(ApiError::new(ErrorCode::OffsetNotAvailable, "Another broker coordinates the link."));
         }
         if request.validate_only {
-            return Ok(());
+            return Ok(alter::check_groups(&image, &cx.link, &request.topics)?);
         }
 
         let result = cx.reports.requests.run(&request.topics, ROUND_TIMEOUT).await;

@@ -28,8 +28,16 @@ pub(super) async fn check(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findi
     let quotas = access::quotas(&snapshot.client, planner.image, findings).await.map(|(quotas, _)| quotas.len());
     check_access("quotas", quotas, settings.follows_quotas, "Add --quotas, or set them here yourself.", findings);
 
-    for (user, credentials) in snapshot.client.describe_scram_users(None).await.unwrap_or_default() {
-        if planner.image.scram().iter().all(|(name, _)| *name != user) {
+    let users = snapshot.client.describe_scram_users(None).await;
+    if let Err(error) = &users {
+        findings.warning(
+            "",
+            format!("the source's SCRAM users are unknown, and are not copied: {error}"),
+            RIGHTS_REMEDY,
+        );
+    }
+    for (user, credentials) in users.unwrap_or_default() {
+        if planner.image.scram().of(&user).is_none() {
             let mechanisms = credentials.keys().map(|mechanism| flag("mechanism", mechanism.name())).collect();
             let what = "no client can read a SCRAM user's password, so it is not copied";
             let remedy = "Create the user here. The command asks for the password.";

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use millrace_client::admin::offsets::EARLIEST_LOCAL;
 use millrace_client::{Broker, Client, Offsets, name_of};
 use millrace_metadata::ErrorCode;
 use millrace_records::Batches;
@@ -25,8 +26,6 @@ const SAMPLE_BYTES: u64 = 128 << 20;
 const FETCH_BYTES: i32 = 4 << 20;
 /// For one read of the sample, which a quota can delay.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
-/// `ListOffsetsRequest.EARLIEST_LOCAL_TIMESTAMP`
-const EARLIEST_LOCAL: i64 = -4;
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// `AclOperation.READ` in a bit set of authorized operations.
 const READ: i32 = 1 << 3;
