@@ -15,6 +15,7 @@ mod preparation;
 mod promotion;
 mod retention;
 mod security;
+mod standby;
 
 use std::process::{Command, Output};
 use std::time::Duration;
