@@ -1,6 +1,7 @@
 //! Checks the partitions of an OffsetCommit or TxnOffsetCommit, and merges the coordinator's results back in.
 
 use millrace_groups::types::{CommitPartition, CommitTopic, TopicResult};
+use millrace_metadata::link::{COPIED_OFFSET_EPOCH, MOVED_OFFSET_EPOCH};
 use millrace_metadata::{ErrorCode, Image};
 use millrace_security::Operation;
 
@@ -37,7 +38,8 @@ impl Plan {
                     errors.push(Some(ErrorCode::UnknownTopicOrPartition));
                 } else {
                     errors.push(None);
-                    accepted.push(partition);
+                    accepted
+                        .push(CommitPartition { leader_epoch: allowed_epoch(cx, partition.leader_epoch), ..partition });
                 }
             }
 
@@ -57,6 +59,12 @@ impl Plan {
         let mut results = committed.into_iter().flatten().flat_map(|topic| topic.partitions).map(|(_, error)| error);
         self.0.into_iter().map(move |error| error.or_else(|| results.next()).unwrap_or(fallback))
     }
+}
+
+/// Only a broker may commit as a link, which is exempt from `offset.metadata.max.bytes`.
+fn allowed_epoch(cx: &Cx, leader_epoch: i32) -> i32 {
+    let is_of_link = matches!(leader_epoch, COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH);
+    if is_of_link && cx.cluster_wide_grant(Operation::ClusterAction).is_none() { -1 } else { leader_epoch }
 }
 
 #[cfg(test)]

@@ -148,3 +148,19 @@ fn the_acls_of_subjects_are_copied_with_the_schemas() -> Result<()> {
     link.run(&["alter", "--topics", "orders,_schemas"])?;
     wait_for_output(&pair.target, "acl list", "__subject.orders-value")
 }
+
+#[test]
+fn a_group_that_is_excluded_later_keeps_its_grant_until_the_source_revokes_it() -> Result<()> {
+    let (pair, _) = with_acls(&["orders"], &["alice read group billing"])?;
+    let link = pair.link(&["--acls"])?;
+    wait_for_acls(&pair, "linked")?;
+
+    link.run(&["alter", "--exclude-groups", "billing"])?;
+    wait_for_acls(&pair, "excluded")?;
+    names(&pair.target, "acl list", 0, "User:alice")?;
+
+    run(&pair.source, "acl remove --principal alice --yes")?;
+    wait_for_acls(&pair, "revoked")?;
+    assert!(!run(&pair.target, "acl list")?.contains("User:alice"));
+    Ok(())
+}

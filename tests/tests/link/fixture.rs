@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use millrace_tests::harness::free_port;
+use millrace_tests::harness::{Dir, free_port};
 use millrace_tests::raw::{ProducePart, producer_fields, sample_batch};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -51,6 +51,34 @@ pub fn with_users() -> Result<(Cluster, u16)> {
     *spec = spec.clone().set("listeners", &listeners).set("listener.security.protocol.map", protocols);
     cluster.start_node(1)?;
     Ok((cluster, port))
+}
+
+/// Commits offset 10 of `orders`, and waits for its copy.
+pub fn follow(pair: &Pair, groups: &[&str]) -> Result<()> {
+    for group in groups {
+        commit(&pair.source, group, "orders", 10)?;
+    }
+    groups.iter().try_for_each(|group| wait_for_offset(&pair.target, group, "orders", 10))
+}
+
+/// Links as a user who may read all topics and groups apart from `denials`, and has no right on the cluster.
+pub fn link_as_user(topics: &[&str], denials: &[&str]) -> Result<(Pair, Link)> {
+    let (mut source, port) = with_users()?;
+    fill(&mut source, topics)?;
+    run(&source, "acl add link read,describe-configs topic *")?;
+    run(&source, "acl add link describe,describe-configs group *")?;
+    for denial in denials {
+        run(&source, &format!("acl add link {denial} --deny --yes"))?;
+    }
+
+    let dir = Dir::temp()?;
+    let file = dir.path().join("client").display().to_string();
+    let login = format!("{PLAIN} required username=\"link\" password=\"{PASSWORD}\";");
+    std::fs::write(&file, format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}"))?;
+
+    let target = Cluster::start(&nodes(1))?;
+    let link = Link::create(&target, &format!("127.0.0.1:{port}"), &[["--source-config", &file], FAST].concat())?;
+    Ok((Pair { source, target }, link))
 }
 
 pub fn lose_disk(cluster: &mut Cluster) -> Result<()> {

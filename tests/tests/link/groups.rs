@@ -2,8 +2,6 @@
 
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use kafka_protocol::messages::{GroupId, OffsetCommitRequest, OffsetFetchRequest, TopicName};
-use millrace_tests::cluster::share_consumer::{ACCEPT, ShareConsumer};
-use millrace_tests::harness::Dir;
 
 use super::fixture::*;
 use super::*;
@@ -15,30 +13,6 @@ fn following(groups: &[&str]) -> Result<(Pair, Link)> {
     let link = pair.link(&[])?;
     follow(&pair, groups)?;
     Ok((pair, link))
-}
-
-fn follow(pair: &Pair, groups: &[&str]) -> Result<()> {
-    for group in groups {
-        commit(&pair.source, group, "orders", 10)?;
-    }
-    groups.iter().try_for_each(|group| wait_for_offset(&pair.target, group, "orders", 10))
-}
-
-/// Links as a user who may read all topics and groups, and has no right on the cluster.
-fn link_as_user(topics: &[&str]) -> Result<(Pair, Link)> {
-    let (mut source, port) = with_users()?;
-    fill(&mut source, topics)?;
-    run(&source, "acl add link read,describe-configs topic *")?;
-    run(&source, "acl add link describe,describe-configs group *")?;
-
-    let dir = Dir::temp()?;
-    let file = dir.path().join("client").display().to_string();
-    let login = format!("{PLAIN} required username=\"link\" password=\"{PASSWORD}\";");
-    std::fs::write(&file, format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}"))?;
-
-    let target = Cluster::start(&nodes(1))?;
-    let link = Link::create(&target, &format!("127.0.0.1:{port}"), &[["--source-config", &file], FAST].concat())?;
-    Ok((Pair { source, target }, link))
 }
 
 #[test]
@@ -75,7 +49,7 @@ fn a_trial_run_that_still_has_members_delays_a_move_and_a_promotion() -> Result<
 
 #[test]
 fn an_input_offset_waits_for_results_in_a_topic_that_the_source_hides() -> Result<()> {
-    let (pair, link) = link_as_user(&["orders", "results"])?;
+    let (pair, link) = link_as_user(&["orders", "results"], &[])?;
     let application = Writer::transactional(&pair.source, "application")?;
     application.write("results", 0, 0..10)?;
     application.commit()?;
@@ -142,7 +116,7 @@ fn an_input_offset_is_not_copied_before_the_results_that_were_committed_with_it(
 
 #[test]
 fn a_denied_topic_without_transactions_does_not_hold_back_offsets_for_long() -> Result<()> {
-    let (pair, link) = link_as_user(&["orders", "secrets"])?;
+    let (pair, link) = link_as_user(&["orders", "secrets"], &[])?;
     pair.wait_for_bounds("secrets")?;
     follow(&pair, &["billing"])?;
     run(&pair.source, "acl add link read topic secrets --deny --yes")?;
@@ -151,30 +125,6 @@ fn a_denied_topic_without_transactions_does_not_hold_back_offsets_for_long() -> 
     append(&pair.source, "secrets")?;
     commit(&pair.source, "billing", "orders", 20)?;
     wait_for_offset(&pair.target, "billing", "orders", 20)
-}
-
-#[test]
-fn a_share_group_gets_the_records_that_it_had_not_processed() -> Result<()> {
-    let plan = nodes(1)
-        .set("share.coordinator.state.topic.num.partitions", "1")
-        .set("group.share.assignment.interval.ms", "0");
-    let mut pair = Pair::start(&plan, &plan)?;
-    fill(&mut pair.source, &["jobs"])?;
-    run(&pair.source, "config set group workers share.auto.offset.reset=earliest")?;
-
-    let mut worker = ShareConsumer::join(pair.source.connect(1)?, ("workers", "old"), "jobs")?;
-    let processed = worker.fetch(&[], ACCEPT)?;
-    assert_eq!(processed.last().map(|range| range.last), Some(99));
-    worker.acknowledge(&processed, ACCEPT)?;
-    worker.leave()?;
-    append(&pair.source, "jobs")?;
-
-    pair.link(&[])?.promote()?;
-    let mut worker = ShareConsumer::join(pair.target.connect(1)?, ("workers", "new"), "jobs")?;
-    worker.request.max_wait_ms = 500;
-    let acquired = proc::wait_for("unprocessed records", TIMEOUT, || Ok(worker.fetch(&[], ACCEPT)?.first().copied()))?;
-    assert_eq!(acquired.first, 100);
-    Ok(())
 }
 
 #[test]
@@ -190,7 +140,7 @@ fn the_last_committed_offset_is_copied_while_another_is_pending() -> Result<()> 
 
 #[test]
 fn a_group_that_the_source_hides_is_reported_and_the_others_continue() -> Result<()> {
-    let (mut pair, link) = link_as_user(&["orders"])?;
+    let (mut pair, link) = link_as_user(&["orders"], &[])?;
     follow(&pair, &["audit", "billing"])?;
     run(&pair.source, "acl add link describe group audit --deny --yes")?;
 

@@ -10,11 +10,13 @@ mod features;
 mod fixture;
 mod former_leader;
 mod groups;
+mod offsets;
 mod partial;
 mod preparation;
 mod promotion;
 mod retention;
 mod security;
+mod share_groups;
 mod standby;
 
 use std::process::{Command, Output};

@@ -60,7 +60,7 @@ pub(crate) fn no_link(name: &str) -> ApiError {
 
 pub(crate) fn check_groups(image: &Image, link: &Link, groups: &[String]) -> Result<(), LinkError> {
     let known: KnownGroups = documents::read(image, link, GROUPS)?;
-    if let Some(id) = groups.iter().find(|id| !known.moved.contains(*id) && !known.copied.contains_key(*id)) {
+    if let Some(id) = groups.iter().find(|id| !known.moved.contains_key(*id) && !known.copied.contains_key(*id)) {
         return Err(ApiError::new(ErrorCode::InvalidRequest, format!("The link has no group {id}.")).into());
     }
     Ok(())

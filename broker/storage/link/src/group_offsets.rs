@@ -1,6 +1,6 @@
 //! Reads the offsets of groups from a coordinator, on either side of a link.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::{Connection, Error, group_id};
 use millrace_metadata::ErrorCode;
@@ -40,6 +40,12 @@ pub(crate) struct Position {
     pub metadata: String,
 }
 
+impl Position {
+    pub fn at(offset: i64) -> Position {
+        Position { offset, metadata: String::new() }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct GroupOffsets {
     /// By topic and partition.
@@ -48,6 +54,8 @@ pub(crate) struct GroupOffsets {
     pub error: Option<ErrorCode>,
     /// Why offsets of these topics are missing. UNSTABLE_OFFSET_COMMIT while a transaction commits them.
     pub topic_errors: BTreeMap<String, ErrorCode>,
+    /// The partitions of a share group without a start offset. Kafka stores it only with the first acknowledgement.
+    pub unstarted: BTreeMap<String, Vec<i32>>,
 }
 
 impl GroupOffsets {
@@ -69,6 +77,11 @@ impl GroupOffsets {
         self.topics
             .iter()
             .flat_map(|(topic, all)| all.iter().map(|(index, position)| (topic.as_str(), *index, position)))
+    }
+
+    /// The topics in which the group has a position, or may have one.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        BTreeSet::from_iter(self.topics.keys().chain(self.topic_errors.keys()).chain(self.unstarted.keys())).into_iter()
     }
 
     /// Why offsets of the topic may be missing.
@@ -114,7 +127,11 @@ async fn start_offsets(coordinator: &Connection, groups: &[&str]) -> Result<Vec<
             let mut found = GroupOffsets::new(result.error_code);
             for topic in &result.topics {
                 for partition in &topic.partitions {
-                    let position = Position { offset: partition.start_offset, metadata: String::new() };
+                    if partition.error_code == 0 && partition.start_offset < 0 {
+                        found.unstarted.entry(topic.topic_name.clone()).or_default().push(partition.partition_index);
+                    }
+
+                    let position = Position::at(partition.start_offset);
                     found.add(&topic.topic_name, partition.partition_index, position, partition.error_code);
                 }
             }

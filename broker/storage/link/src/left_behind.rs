@@ -31,7 +31,13 @@ pub(crate) fn read(image: &Image, link: &Link) -> Result<Differences, LinkError>
     Ok(left)
 }
 
-pub(crate) async fn store(cx: &Context, image: &Image, forced: &[Forced<'_>]) -> Result<(), LinkError> {
+/// `groups` has the findings of the promotion itself.
+pub(crate) async fn store(
+    cx: &Context,
+    image: &Image,
+    forced: &[Forced<'_>],
+    groups: Findings,
+) -> Result<(), LinkError> {
     let comparison = cx.reports.report(image, &cx.link, cx.host.id()).comparison;
     let names: BTreeSet<&str> = forced.iter().map(|(topic, _)| &*topic.name).collect();
     let copies: BTreeSet<&str> = image.copies(cx.link.id).map(|(topic, _)| &*topic.name).collect();
@@ -47,6 +53,7 @@ pub(crate) async fn store(cx: &Context, image: &Image, forced: &[Forced<'_>]) ->
     for (topic, partitions) in forced {
         add_records(&comparison, topic, partitions, left.of(Kind::Records));
     }
+    left.of(Kind::Group).0.extend(groups.0);
     add_age(cx, &comparison, forced, &mut left);
 
     documents::update(&*cx.host, &cx.link, LEFT_BEHIND, |stored: &mut Differences| {

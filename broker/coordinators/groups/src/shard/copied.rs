@@ -15,8 +15,7 @@ pub(super) fn is_from_link(leader_epoch: i32) -> bool {
 /// What to store for a commit on a copy that has `current`. `None` drops the commit of a link, which would make an
 /// application that has moved to this cluster repeat records.
 pub(super) fn merge(image: &Image, commit: OffsetValue, current: Option<&OffsetValue>) -> Option<OffsetValue> {
-    let stores_source = image.level(MILLRACE_VERSION) >= LINK_COMPARISONS;
-    let source_offset = current.and_then(last_copied).filter(|_| stores_source);
+    let source_offset = current.and_then(last_copied).filter(|_| stores_source(image));
     if !is_from_link(commit.leader_epoch) {
         return Some(OffsetValue { source_offset, ..commit });
     }
@@ -24,11 +23,18 @@ pub(super) fn merge(image: &Image, commit: OffsetValue, current: Option<&OffsetV
     let has_moved = commit.leader_epoch == MOVED_OFFSET_EPOCH || source_offset.is_some_and(|it| it != commit.offset);
     match current.filter(|local| !has_moved && is_ahead(local, commit.offset)) {
         None => Some(OffsetValue { leader_epoch: COPIED_OFFSET_EPOCH, ..commit }),
-        Some(local) if stores_source && source_offset.is_none() => {
-            Some(OffsetValue { source_offset: Some(commit.offset), ..local.clone() })
-        }
-        Some(_) => None,
+        Some(local) => with_first_source(image, local, commit.offset),
     }
+}
+
+/// An application's commit with the source's `offset`, unless it has one.
+pub(super) fn with_first_source(image: &Image, local: &OffsetValue, offset: i64) -> Option<OffsetValue> {
+    (stores_source(image) && last_copied(local).is_none())
+        .then(|| OffsetValue { source_offset: Some(offset), ..local.clone() })
+}
+
+fn stores_source(image: &Image) -> bool {
+    image.level(MILLRACE_VERSION) >= LINK_COMPARISONS
 }
 
 /// Whether a link's commit of `offset` replaces a higher one of an application.

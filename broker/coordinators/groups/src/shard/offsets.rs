@@ -84,7 +84,29 @@ impl<W: Waiters> Shard<W> {
             Ok(()) => Ok(self.write_offsets(commit, now, out)),
             // It tells a link that the members may be a trial run, which must not decide where the group continues.
             Err(_) if self.has_moved_on_both_sides(&commit) => Err(ErrorCode::OffsetOutOfRange),
-            Err(code) => Err(code),
+            Err(code) => {
+                self.store_source_offsets(&commit, &mut out.records);
+                Err(code)
+            }
+        }
+    }
+
+    /// Members can commit before a link has copied an offset. Its next commit then shows whether the source's has changed.
+    fn store_source_offsets(&mut self, refused: &OffsetCommit, records: &mut Records) {
+        let group = &*refused.group_id;
+
+        for topic in &refused.topics {
+            for copy in topic.partitions.iter().filter(|it| copied::is_from_link(it.leader_epoch) && it.offset >= 0) {
+                let entry = self.groups.get(group).filter(|entry| !entry.pending.contains(&topic.name, copy.index));
+                let local = entry.and_then(|entry| entry.offsets.get(&topic.name, copy.index));
+                let first =
+                    local.and_then(|local| copied::with_first_source(&self.images.borrow(), local, copy.offset));
+
+                if let Some(value) = first {
+                    records.put(|buf| put_offset_key(buf, group, &topic.name, copy.index), |buf| value.encode(buf));
+                    self.put_offset(group, &topic.name, copy.index, value);
+                }
+            }
         }
     }
 

@@ -44,6 +44,9 @@ pub fn findings(link: &Link) -> Vec<Finding> {
     }
 
     for (error, topics) in stuck {
+        // The link's coordinator also reports an error that lasts.
+        all.retain(|finding| !finding.what.ends_with(&visible(format!("the copy makes no progress: {error}"))));
+
         let what = format!("copying {} makes no progress: {error}", some(topics));
         all.push(about(Severity::Problem, &what, "The link retries by itself.").command(&status));
     }

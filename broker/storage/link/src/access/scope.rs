@@ -1,5 +1,7 @@
 //! The ACLs of the source that a link selects.
 
+use std::collections::BTreeSet;
+
 use millrace_metadata::acl::{Acl, Operation, Permission, ResourceKind};
 use millrace_metadata::link::Link;
 use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
@@ -19,7 +21,13 @@ impl AclScope<'_> {
     /// Returns the selected ACLs and the others. A denial that limits a selected grant is selected too.
     pub fn select(&self, source: &[Acl]) -> (Vec<Acl>, Vec<Acl>) {
         let patterns: Vec<&Acl> = source.iter().filter(|acl| is_topic_grant(acl) && !names_one(acl)).collect();
-        source.iter().cloned().partition(|acl| self.contains(acl) || patterns.iter().any(|grant| limits(acl, grant)))
+        // An operator excludes a group that already runs here, and it still needs its grants.
+        let owned = self.link.iter().flat_map(|link| &link.acls);
+        let of_groups: BTreeSet<&Acl> = owned.filter(|acl| acl.kind == ResourceKind::Group).collect();
+
+        source.iter().cloned().partition(|acl| {
+            self.contains(acl) || of_groups.contains(acl) || patterns.iter().any(|grant| limits(acl, grant))
+        })
     }
 
     /// Rights on the cluster stay behind, so that the source's administrators and brokers do not control this one.

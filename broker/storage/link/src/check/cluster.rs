@@ -142,9 +142,5 @@ async fn count_groups(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findings:
         }
     }
 
-    source
-        .groups
-        .values()
-        .filter(|group| group.offsets.topics.keys().any(|topic| snapshot.named(topic).is_some()))
-        .count()
+    source.groups.values().filter(|group| group.offsets.names().any(|topic| snapshot.named(topic).is_some())).count()
 }

@@ -17,6 +17,7 @@ use crate::host::LinkHost;
 use crate::settings::LinkSettings;
 use crate::source;
 use crate::source::connection::SourceConnection;
+use crate::source::hidden::Hidden;
 use crate::source::snapshot::Snapshot;
 use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner};
 
@@ -45,6 +46,7 @@ pub(crate) async fn run(host: &Arc<dyn LinkHost>, request: CheckLinkRequest) -> 
     if metadata.topics.is_empty() {
         findings.warning("", "the link would copy no topic", NO_TOPIC_REMEDY);
     }
+    Hidden::find(&snapshot, &settings).await?.report(&mut findings);
 
     let size = size::measure(&snapshot, &mut findings).await?;
     let estimate_ms = size.estimate_ms(settings.bytes_per_second, image.live_brokers().count());

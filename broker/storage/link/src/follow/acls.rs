@@ -128,7 +128,7 @@ fn has_shrunk(snapshot: &Snapshot, last: &Comparison, topic: &TopicImage) -> boo
 
 /// A group keeps its rules once it has moved, or one of its topics is promoted.
 fn group_names(groups: &KnownGroups) -> Resources<'_> {
-    let frozen: BTreeSet<&str> = groups.moved.iter().chain(groups.last_copied.keys()).map(String::as_str).collect();
+    let frozen: BTreeSet<&str> = groups.moved.keys().chain(groups.last_copied.keys()).map(String::as_str).collect();
     let followed = groups.copied.keys().map(String::as_str).filter(|id| !frozen.contains(id)).collect();
     Resources { followed, frozen }
 }

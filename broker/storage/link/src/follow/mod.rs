@@ -77,6 +77,10 @@ impl Coordinator {
             comparison.differences.of(Kind::Source).warning("", error, "Check secrets.keys.location on every broker.");
         }
 
+        if !requests.is_empty() {
+            self.rounds.searched_at = None;
+        }
+
         let mut command = None;
         if cx.link.state != LinkState::Paused {
             match self.rounds.run(cx, &mut goals, &mut comparison).await {

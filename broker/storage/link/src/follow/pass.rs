@@ -6,6 +6,7 @@ use millrace_metadata::{Image, TopicImage};
 use crate::context::Context;
 use crate::local::LocalEnds;
 use crate::source::groups::SourceGroups;
+use crate::source::hidden::Hidden;
 use crate::source::snapshot::Snapshot;
 
 /// They were read in this order: the groups, the snapshot, the image and the ends of the copies.
@@ -16,6 +17,7 @@ pub(super) struct Pass<'a> {
     pub began_ms: i64,
     pub groups: &'a SourceGroups,
     pub snapshot: &'a Snapshot,
+    pub hidden: &'a Hidden,
     pub image: &'a Image,
     pub ends: &'a LocalEnds,
 }

@@ -109,7 +109,7 @@ impl<'a> Promotion<'a> {
         }
 
         let names: BTreeSet<&str> = self.topics.iter().map(|topic| &*topic.name).collect();
-        for (id, group) in now.groups.iter().filter(|(id, _)| !groups.known().moved.contains(*id)) {
+        for (id, group) in now.groups.iter().filter(|(id, _)| !groups.known().moved.contains_key(*id)) {
             if group.offsets.error.is_some() || group.offsets.topic_errors.keys().any(|it| names.contains(it.as_str()))
             {
                 return Err(Obstacle::Pending);

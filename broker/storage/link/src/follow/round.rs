@@ -1,5 +1,7 @@
 //! One round: reads the source, changes what differs here, and records what still does.
 
+use std::time::{Duration, Instant};
+
 use millrace_metadata::ErrorCode;
 use millrace_metadata::link::{LinkCommand, LinkState};
 
@@ -15,11 +17,14 @@ use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::group_offsets::Stability;
 use crate::source::access::RIGHTS_REMEDY;
+use crate::source::hidden::Hidden;
 use crate::source::snapshot::Snapshot;
 use crate::{differences, gaps};
 
 const SOURCE_REMEDY: &str = "The link retries by itself. Every broker here must reach the source's \
     advertised.listeners. If the source's address or credentials have changed, run `millrace link alter`.";
+/// Kafka logs each denied request, and reads the size of each segment for an allowed one.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What the rounds of one coordinator remember.
 #[derive(Default)]
@@ -27,6 +32,9 @@ pub(super) struct Rounds {
     groups: GroupSync,
     checkpoints: Checkpoints,
     standstills: Standstills,
+    hidden: Hidden,
+    /// The last search for hidden topics. Without one, the next round searches.
+    pub searched_at: Option<Instant>,
 }
 
 impl Rounds {
@@ -59,9 +67,20 @@ impl Rounds {
             *comparison.differences.of(Kind::Topic) = topics::find_uncopied(cx, &snapshot);
         }
 
+        self.find_hidden(cx, &snapshot).await?;
+        self.hidden.report(comparison.differences.of(Kind::Topic));
+
         let image = cx.host.image();
         let ends = cx.local.ends(&image, &cx.link).await;
-        let pass = Pass { cx, began_ms, groups: &groups, snapshot: &snapshot, image: &image, ends: &ends };
+        let pass = Pass {
+            cx,
+            began_ms,
+            groups: &groups,
+            snapshot: &snapshot,
+            hidden: &self.hidden,
+            image: &image,
+            ends: &ends,
+        };
         *comparison.differences.of(Kind::Records) = self.standstills.compare(pass, comparison);
         comparison.compared_ms = Some(began_ms);
 
@@ -85,6 +104,22 @@ impl Rounds {
 
         let Some(promotion) = promotion else { return Ok(None) };
         promotion.decide(&differences::all(&image, &cx.link, comparison), &mut self.groups, goals.has_offsets).await
+    }
+
+    async fn find_hidden(&mut self, cx: &Context, snapshot: &Snapshot) -> Result<(), LinkError> {
+        if self.searched_at.is_none_or(|at| at.elapsed() >= SEARCH_INTERVAL) {
+            self.hidden = Hidden::find(snapshot, &cx.settings).await?;
+            self.searched_at = Some(Instant::now());
+        }
+
+        // The leaders of a copy report its errors.
+        let image = cx.host.image();
+        let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
+        self.hidden.topics.retain(|name| {
+            let has_copy = image.topic(name).is_some_and(|topic| topic.copy.is_some());
+            !has_copy && !link.has_deleted(name) && snapshot.named(name).is_none()
+        });
+        Ok(())
     }
 }
 

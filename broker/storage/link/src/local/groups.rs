@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millrace_client::{check, group_id, str_bytes, topic_name};
 use millrace_coordinator::group_partition;
+use millrace_metadata::link::COPIED_OFFSET_EPOCH;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_metadata::{ErrorCode, NodeId, ResourceKind};
 use millrace_wire::messages::alter_share_group_offsets_request::{
@@ -19,6 +20,7 @@ use super::Local;
 use crate::error::{LinkError, code_of};
 use crate::group_offsets::{self, GroupOffsets, GroupType, Position, Stability};
 
+pub(crate) const CONCURRENT_COMMITS: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The last version of OffsetCommit that names topics.
 const COMMIT_VERSION: i16 = 9;
@@ -36,6 +38,12 @@ pub(crate) struct Commit {
     pub index: i32,
     pub position: Position,
     pub leader_epoch: i32,
+}
+
+impl Commit {
+    pub fn copied(topic: &str, index: i32, offset: i64) -> Commit {
+        Commit { topic: topic.to_owned(), index, position: Position::at(offset), leader_epoch: COPIED_OFFSET_EPOCH }
+    }
 }
 
 impl Local {

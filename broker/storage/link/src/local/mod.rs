@@ -2,21 +2,19 @@
 
 mod groups;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_client::pool::Pool;
-use millrace_client::{CallError, Connection, topic_name};
+use millrace_client::{CallError, Connection};
 use millrace_metadata::link::Link;
 use millrace_metadata::{Image, NodeId, TopicImage};
 use millrace_wire::extensions::{CopiedPartition, DescribeLinksRequest};
-use millrace_wire::messages::DescribeProducersRequest;
-use millrace_wire::messages::describe_producers_request::TopicRequest;
 use tokio::time::timeout;
 
-pub(crate) use self::groups::Commit;
+pub(crate) use self::groups::{CONCURRENT_COMMITS, Commit};
 use crate::error::LinkError;
 use crate::host::LinkHost;
 
@@ -96,31 +94,5 @@ impl Local {
             }
         }
         LocalEnds(ends)
-    }
-
-    /// False only if every partition is known to have no transactional producer.
-    pub async fn has_transactions(&self, topic: &TopicImage) -> bool {
-        let mut leaders: BTreeMap<NodeId, Vec<i32>> = BTreeMap::new();
-        for (index, partition) in (0..).zip(&topic.partitions) {
-            leaders.entry(partition.leader).or_default().push(index);
-        }
-
-        for (leader, indexes) in leaders {
-            let led = TopicRequest::default().with_name(topic_name(&topic.name)).with_partition_indexes(indexes);
-            let request = DescribeProducersRequest::default().with_topics(vec![led]);
-            let Ok(response) = self.call(leader, DESCRIBE_TIMEOUT, async |it| it.send(&request).await).await else {
-                return true;
-            };
-
-            for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-                let mut producers = partition.active_producers.iter();
-                if partition.error_code != 0
-                    || producers.any(|it| it.coordinator_epoch >= 0 || it.current_txn_start_offset >= 0)
-                {
-                    return true;
-                }
-            }
-        }
-        false
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod ends;
 pub(crate) mod fetch;
 pub(crate) mod group_settings;
 pub(crate) mod groups;
+pub(crate) mod hidden;
 pub(crate) mod leaders;
 mod oauth;
 pub(crate) mod snapshot;

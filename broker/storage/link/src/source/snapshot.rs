@@ -23,7 +23,7 @@ pub(crate) struct Snapshot {
     /// False if the source is known to have groups without a coordinator.
     pub has_all_groups: bool,
     /// Whether the source is known to have served a transactional producer.
-    pub has_transactions: bool,
+    has_transactions: bool,
 }
 
 impl Snapshot {
@@ -82,6 +82,11 @@ impl Snapshot {
         let metadata = self.client.metadata(Some(&[name.to_owned()])).await;
         metadata
             .is_ok_and(|it| it.topics.iter().any(|topic| topic.error_code == ErrorCode::UnknownTopicOrPartition.code()))
+    }
+
+    /// False only if the source confirms that it has never served a transactional producer.
+    pub async fn may_have_transactions(&self) -> bool {
+        self.has_transactions || !self.is_deleted(TRANSACTION_STATE).await
     }
 
     /// Whether the source still has all these topics. If so, what it has lacked since the snapshot is deleted, not lost.

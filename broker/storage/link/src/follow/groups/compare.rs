@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::link::CopyState;
-use millrace_metadata::{ErrorCode, TopicImage};
+use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind, TopicImage};
 
 use crate::findings::Findings;
 use crate::follow::pass::{Pass, has_state};
-use crate::group_offsets::GroupOffsets;
+use crate::group_offsets::{GroupOffsets, GroupType};
 use crate::source::groups::{SourceGroup, report_error};
 
 /// The partitions that one finding lists.
@@ -27,6 +27,8 @@ pub(super) struct Sides<'a> {
     pub local: &'a GroupOffsets,
     /// Why the commit has failed.
     pub refusal: Option<ErrorCode>,
+    /// The topics in which the group has moved to this cluster.
+    pub moved: BTreeSet<&'a str>,
 }
 
 /// The offsets of one partition.
@@ -40,15 +42,43 @@ struct Pair {
 impl<'a> Sides<'a> {
     /// The link's topics in which the source has offsets, or may have some.
     pub fn topics(&self) -> impl Iterator<Item = &'a TopicImage> {
-        let offsets = &self.source.offsets;
-        let names: BTreeSet<&String> = offsets.topics.keys().chain(offsets.topic_errors.keys()).collect();
-        names.into_iter().filter_map(|name| self.pass.copy(name))
+        self.source.offsets.names().filter_map(|name| self.pass.copy(name))
+    }
+
+    /// Those in which the offsets here follow the source's.
+    pub fn followed(&self) -> impl Iterator<Item = &'a TopicImage> {
+        self.topics().filter(|topic| self.follows(topic))
+    }
+
+    pub fn follows(&self, topic: &TopicImage) -> bool {
+        topic.is_read_only() && !self.moved.contains(&*topic.name)
+    }
+
+    /// A share coordinator cannot tell a trial run from consumers that have moved, so an operator must.
+    pub fn allows_promotion(&self, topic: &TopicImage) -> bool {
+        self.has_arrived(topic) && !(self.source.kind == GroupType::Share && self.has_local_members())
+    }
+
+    /// Whether the group would get all records of a partition only because its start at the source is unknown.
+    pub fn lacks_start(&self, topic: &TopicImage) -> bool {
+        let Some(indexes) = self.source.offsets.unstarted.get(&*topic.name) else { return false };
+        let config = self.pass.image.config(&ConfigResource::new(ResourceKind::Group, self.id));
+        let reset = config.and_then(|config| config.get("share.auto.offset.reset"));
+        let wants_all = reset.is_some_and(|reset| reset == "earliest");
+
+        indexes.iter().any(|index| {
+            let sides = self.pass.snapshot.ends.get(&topic.name, *index).zip(self.local.get(&topic.name, *index));
+            sides.is_none_or(|(log, here)| {
+                !wants_all && here.offset <= log.log_start && log.log_start < log.high_watermark
+            })
+        })
     }
 
     /// Whether the group would continue here without repeating a record of the topic.
     pub fn has_arrived(&self, topic: &TopicImage) -> bool {
         self.source.offsets.error_of(&topic.name).is_none()
             && (self.refusal.is_none() || (self.has_local_members() && !self.has_moved_on_both_sides()))
+            && !self.lacks_start(topic)
             && self.pairs(topic).all(|pair| pair.local >= Some(pair.source))
     }
 
@@ -73,7 +103,8 @@ impl<'a> Sides<'a> {
             self.report_refusal(code, findings);
         }
 
-        for topic in self.topics().filter(|topic| topic.is_read_only()) {
+        for topic in self.followed() {
+            self.report_start(topic, findings);
             self.report_topic(topic, findings);
         }
 
@@ -95,6 +126,20 @@ impl<'a> Sides<'a> {
         }
     }
 
+    fn report_start(&self, topic: &TopicImage, findings: &mut Findings) {
+        let name = &*topic.name;
+        let Some(indexes) = self.source.offsets.unstarted.get(name) else { return };
+
+        let indexes: Vec<String> = indexes.iter().map(i32::to_string).collect();
+        let what = format!("the source reports no start offset for {name}:{}", indexes.join(","));
+        if self.lacks_start(topic) {
+            let remedy = "The group would get all their records, so a promotion waits. Choose a later start here with \
+                `millrace group reset-offsets`, or set the group's share.auto.offset.reset to earliest.";
+            findings.warning(self.id, &what, remedy).of_topic(name);
+        }
+        findings.note(self.id, what).of_topic(name);
+    }
+
     fn report_topic(&self, topic: &TopicImage, findings: &mut Findings) {
         let name = &topic.name;
         let is_promoting = has_state(topic, CopyState::Promoting);
@@ -105,10 +150,11 @@ impl<'a> Sides<'a> {
         }
 
         let unequal: Vec<Pair> = self.pairs(topic).filter(|pair| pair.local != Some(pair.source)).collect();
-        if unequal.is_empty() {
+        if !unequal.is_empty() {
+            findings.note(self.id, describe(name, &unequal)).of_topic(name);
+        } else if self.allows_promotion(topic) {
             return;
         }
-        findings.note(self.id, describe(name, &unequal)).of_topic(name);
 
         let (what, remedy) = if self.has_moved_on_both_sides() {
             (

@@ -23,9 +23,9 @@ use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::group_offsets::{GroupOffsets, GroupType, Stability};
 use crate::known_groups::{GROUPS, KnownGroups};
+use crate::local::CONCURRENT_COMMITS;
 use crate::source::groups::{GroupReader, SourceGroups};
 
-const CONCURRENT_COMMITS: usize = 16;
 const MAX_ACTIVE_GROUPS: usize = 100;
 /// Limits what short-lived groups add to the metadata log.
 const STORE_INTERVAL_MS_PER_GROUP: u128 = 10;
@@ -84,16 +84,27 @@ impl GroupSync {
         self.samples.advance(pass).await;
         comparison.copied_ms = self.samples.complete_ms.or(comparison.copied_ms);
 
+        let awaits_results = self.awaits_results(pass, &goals.complete).await;
+        if awaits_results {
+            goals.complete.clear();
+        }
+
         let mut results = BTreeMap::new();
-        for id in goals.moves.iter().filter(|id| !self.known.moved.contains(*id)) {
+        for id in goals.moves.iter().filter(|id| !self.has_moved(pass, id)) {
             results.insert(id.as_str(), moves::check_source(pass, &self.samples, id));
         }
         let mut moving: BTreeSet<&str> = results.iter().filter(|(_, it)| it.is_ok()).map(|(id, _)| *id).collect();
         let written = self
-            .write(OffsetPlanner { pass, samples: &self.samples, complete: &goals.complete, moving: &moving })
+            .write(OffsetPlanner {
+                pass,
+                samples: &self.samples,
+                known: &self.known,
+                complete: &goals.complete,
+                moving: &moving,
+            })
             .await;
 
-        let mut findings = self.report_source(pass);
+        let mut findings = self.report_source(pass, awaits_results);
         let mut has_offsets =
             !pass.cx.settings.follows_offsets || (pass.snapshot.has_all_groups && pass.groups.failures.is_empty());
         comparison.groups = 0;
@@ -101,7 +112,9 @@ impl GroupSync {
 
         for (id, local) in &written.local {
             let source = &pass.groups.groups[id];
-            let sides = Sides { pass, id, source, local, refusal: written.refusals.get(id).copied() };
+            let copies = source.offsets.names().filter_map(|name| pass.copy(name));
+            let moved = copies.filter(|topic| self.known.has_moved(id, topic)).map(|topic| &*topic.name).collect();
+            let mut sides = Sides { pass, id, source, local, refusal: written.refusals.get(id).copied(), moved };
             if moving.contains(id.as_str())
                 && let Err(error) = moves::check_arrival(&sides)
             {
@@ -109,14 +122,17 @@ impl GroupSync {
                 results.insert(id, Err(error));
             }
 
-            let is_moved = moving.contains(id.as_str()) || self.known.moved.contains(id);
+            let is_moved = moving.contains(id.as_str()) || self.has_moved(pass, id);
+            if is_moved {
+                sides.moved = sides.topics().map(|topic| &*topic.name).collect();
+            }
             self.compare(&sides, is_moved, &mut findings);
             if is_moved {
                 continue;
             }
 
             has_offsets &= source.offsets.error.is_none()
-                && sides.topics().all(|topic| !goals.complete.contains(&topic.id) || sides.has_arrived(topic));
+                && sides.followed().all(|topic| !goals.complete.contains(&topic.id) || sides.allows_promotion(topic));
             comparison.groups += usize::from(sides.topics().next().is_some());
             if source.has_members && comparison.active_groups.len() < MAX_ACTIVE_GROUPS {
                 comparison.active_groups.push(id.clone());
@@ -124,19 +140,33 @@ impl GroupSync {
         }
 
         self.store(pass, &moving).await?;
-        goals.has_offsets = has_offsets;
+        goals.has_offsets = has_offsets && !awaits_results;
         goals.move_results =
             goals.moves.iter().map(|id| (id.clone(), results.remove(id.as_str()).unwrap_or(Ok(())))).collect();
         Ok(findings)
+    }
+
+    /// Whether offsets of a promotion's topics may have been committed with records that other copies still lack.
+    async fn awaits_results(&self, pass: Pass<'_>, promoted: &BTreeSet<TopicId>) -> bool {
+        let is_delayed = pass.groups.groups.keys().any(|id| {
+            self.samples.delayed(pass, id).any(|topic| promoted.contains(&topic.id) && !self.known.has_moved(id, topic))
+        });
+        is_delayed && pass.snapshot.may_have_transactions().await
+    }
+
+    /// In all its topics.
+    fn has_moved(&self, pass: Pass<'_>, id: &str) -> bool {
+        self.known.moved.get(id).is_some_and(|copies| {
+            copies.keys().filter_map(|name| pass.copy(name)).all(|topic| self.known.has_moved(id, topic))
+        })
     }
 
     async fn write(&self, planner: OffsetPlanner<'_>) -> Written {
         let pass = planner.pass;
         let mut groups: Vec<(&str, GroupType)> = Vec::new();
         for (id, group) in &pass.groups.groups {
-            let GroupOffsets { topics, topic_errors, error } = &group.offsets;
-            let has_copies = topics.keys().chain(topic_errors.keys()).any(|topic| pass.copy(topic).is_some());
-            if has_copies || error.is_some() || self.known.copied.contains_key(id) {
+            let has_copies = group.offsets.names().any(|topic| pass.copy(topic).is_some());
+            if has_copies || group.offsets.error.is_some() || self.known.copied.contains_key(id) {
                 groups.push((id, group.kind));
             }
         }
@@ -145,7 +175,7 @@ impl GroupSync {
         let mut changed = Vec::new();
         let mut requests = Vec::new();
         for (id, kind) in groups {
-            if self.known.moved.contains(id) || local[id].error.is_some() {
+            if local[id].error.is_some() {
                 continue;
             }
 
@@ -164,7 +194,7 @@ impl GroupSync {
         Written { local, refusals: refusals.collect() }
     }
 
-    fn report_source(&self, pass: Pass<'_>) -> Findings {
+    fn report_source(&self, pass: Pass<'_>, awaits_results: bool) -> Findings {
         let mut findings = Findings::default();
         if !pass.copies().any(|topic| topic.is_read_only()) || !pass.cx.settings.follows_offsets {
             return findings;
@@ -180,7 +210,7 @@ impl GroupSync {
         if !pass.snapshot.has_all_groups {
             findings.problem("", "some groups have no coordinator at the source", "Repair its __consumer_offsets.");
         }
-        if self.samples.is_overdue(pass) && !pass.groups.groups.is_empty() {
+        if awaits_results || (self.samples.is_overdue(pass) && !pass.groups.groups.is_empty()) {
             for topic in self.samples.awaited() {
                 let what = "the offsets of all groups wait until the records that were written before them are copied";
                 findings
@@ -207,8 +237,8 @@ impl GroupSync {
         }
 
         let mut last_copied = self.known.last_copied.remove(id).unwrap_or_default();
-        last_copied.retain(|topic, _| sides.pass.copy(topic).is_some_and(|topic| is_moved || !topic.is_read_only()));
-        for topic in sides.topics().filter(|topic| is_moved || !topic.is_read_only()) {
+        last_copied.retain(|topic, _| sides.pass.copy(topic).is_some_and(|topic| !sides.follows(topic)));
+        for topic in sides.topics().filter(|topic| !sides.follows(topic)) {
             sides.find_later_commits(topic, &mut last_copied, findings);
         }
 
@@ -239,7 +269,12 @@ impl GroupSync {
         documents::update(&*pass.cx.host, &pass.cx.link, GROUPS, |stored: &mut KnownGroups| {
             stored.copied.clone_from(&known.copied);
             stored.last_copied.clone_from(&known.last_copied);
-            stored.moved.extend(moving.iter().copied().map(str::to_owned));
+
+            for id in moving.iter().copied() {
+                let copies = pass.groups.groups[id].offsets.names().filter_map(|name| pass.copy(name));
+                let ids = copies.map(|topic| (topic.name.to_string(), topic.id.to_string()));
+                stored.moved.insert(id.to_owned(), ids.collect());
+            }
         })
         .await
     }

@@ -23,27 +23,26 @@ pub(super) fn check_source(pass: Pass<'_>, samples: &Samples, id: &str) -> Resul
     if let Some(code) = group.offsets.error.or(group.offsets.topic_errors.values().next().copied()) {
         return Err(waits(id, &format!("the source does not return its offsets ({})", code.name())));
     }
-    if let Some(topic) = group.offsets.topics.keys().find(|topic| pass.lacks_copy(topic)) {
+    if let Some(topic) = group.offsets.names().find(|topic| pass.lacks_copy(topic)) {
         return Err(waits(id, &format!("its topic {topic} is not copied")));
     }
-    if group.offsets.topics.keys().all(|topic| pass.copy(topic).is_none()) {
+    if group.offsets.names().all(|topic| pass.copy(topic).is_none()) {
         return Err(not_copied(id));
     }
 
-    for (name, index, position) in group.offsets.iter() {
-        if let Some(topic) = pass.copy(name)
-            && samples.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index))) != Some(position)
-        {
-            let awaited = samples.awaited().pop_first().unwrap_or(name);
-            return Err(waits(id, &format!("its offsets wait for the records of {awaited}")));
-        }
+    if let Some(topic) = samples.delayed(pass, id).next() {
+        let awaited = samples.awaited().pop_first().unwrap_or(&topic.name);
+        return Err(waits(id, &format!("its offsets wait for the records of {awaited}")));
     }
     Ok(())
 }
 
 pub(super) fn check_arrival(sides: &Sides<'_>) -> Result<(), ApiError> {
-    match sides.topics().find(|topic| topic.is_read_only() && !sides.has_arrived(topic)) {
+    match sides.followed().find(|topic| !sides.has_arrived(topic)) {
         None => Ok(()),
+        Some(topic) if sides.lacks_start(topic) => {
+            Err(waits(sides.id, &format!("its start in {} is unknown; see `millrace link status`", topic.name)))
+        }
         Some(_) if sides.has_local_members() => {
             Err(waits(sides.id, "it has members here, and other offsets than the source"))
         }

@@ -9,14 +9,16 @@ use super::samples::Samples;
 use crate::documents;
 use crate::follow::pass::{Pass, is_followed};
 use crate::group_offsets::{GroupOffsets, GroupType, Position};
+use crate::known_groups::KnownGroups;
 use crate::local::Commit;
 use crate::source::groups::SourceGroup;
 
-const DELETED: Position = Position { offset: -1, metadata: String::new() };
+const DELETED: i64 = -1;
 
 pub(super) struct OffsetPlanner<'a> {
     pub pass: Pass<'a>,
     pub samples: &'a Samples,
+    pub known: &'a KnownGroups,
     /// The topics of a promotion, if they have all records of the source. They get its present offsets.
     pub complete: &'a BTreeSet<TopicId>,
     /// The groups that move now. The source's offsets replace any others.
@@ -29,7 +31,7 @@ impl OffsetPlanner<'_> {
         let mut commits = Vec::new();
 
         for (name, index, current) in source.offsets.iter() {
-            let Some(topic) = self.pass.copy(name).filter(|topic| is_followed(topic)) else { continue };
+            let Some(topic) = self.followed(id, name) else { continue };
             let here = local.get(name, index);
             let Some(position) = self.wanted(id, topic, index, current, here) else { continue };
 
@@ -42,23 +44,28 @@ impl OffsetPlanner<'_> {
             }
         }
 
+        for (name, indexes) in &source.offsets.unstarted {
+            let Some(topic) = self.followed(id, name).filter(|_| local.error_of(name).is_none()) else { continue };
+            for index in indexes.iter().copied().filter(|index| local.get(name, *index).is_none()) {
+                let copy = self.pass.ends.partition(topic, index);
+                commits.extend(copy.map(|copy| Commit::copied(name, index, copy.log_start_offset)));
+            }
+        }
+
         // The group coordinator knows which offsets a link has written, and the share coordinator does not.
         if source.kind == GroupType::Consumer && documents::are_enabled(self.pass.image) {
             for (name, index, _) in local.iter() {
                 let is_deleted = source.offsets.error_of(name).is_none() && source.offsets.get(name, index).is_none();
-                if is_deleted
-                    && self.pass.copy(name).is_some_and(|topic| is_followed(topic) && self.is_intact(topic, index))
-                {
-                    commits.push(Commit {
-                        topic: name.to_owned(),
-                        index,
-                        position: DELETED,
-                        leader_epoch: COPIED_OFFSET_EPOCH,
-                    });
+                if is_deleted && self.followed(id, name).is_some_and(|topic| self.is_intact(topic, index)) {
+                    commits.push(Commit::copied(name, index, DELETED));
                 }
             }
         }
         commits
+    }
+
+    fn followed(&self, id: &str, name: &str) -> Option<&TopicImage> {
+        self.pass.copy(name).filter(|topic| is_followed(topic) && !self.known.has_moved(id, topic))
     }
 
     fn wanted(
@@ -75,10 +82,8 @@ impl OffsetPlanner<'_> {
 
         // Without an offset in the log, a consumer would start at its end by default.
         let start = copy.log_start_offset.min(current.offset);
-        if self.samples.is_overdue(self.pass) && wanted.is_none_or(|wanted| wanted.offset < start) {
-            return here
-                .is_none_or(|here| here.offset < start)
-                .then_some(Position { offset: start, metadata: String::new() });
+        if wanted.is_none_or(|wanted| wanted.offset < start) {
+            return here.is_none_or(|here| here.offset < start).then_some(Position::at(start));
         }
 
         // A consumer would take an offset beyond the end for a truncation, and reset it.

@@ -11,7 +11,7 @@ use crate::follow::pass::{Pass, has_state};
 use crate::group_offsets::Position;
 use crate::source::leaders::{self, Unconfirmed};
 
-/// A partition that fails delays the offsets for this long, unless it has transactions.
+/// A partition that fails delays the offsets for this long, unless the source may have transactions.
 const PATIENCE_MS: i64 = 10_000;
 
 type Progress = BTreeMap<(String, i32), PartitionProgress>;
@@ -62,31 +62,24 @@ impl Samples {
         }
 
         let mut progress = Progress::new();
-        let mut is_complete =
-            pass.groups.failures.is_empty() && !pass.snapshot.has_lost_all(pass.image, pass.cx.link.id);
+        let mut stopped = uncopied(pass);
         for topic in pass.image.copies(pass.cx.link.id).map(|(topic, _)| topic).collect::<Vec<_>>() {
             let source = pass.snapshot.source_of(topic);
             if !topic.is_read_only() || (source.is_none() && !is_hidden(pass, topic).await) {
                 continue;
             }
 
-            if self.is_overdue(pass) && is_failing(pass, topic) && !may_have_transactions(pass, topic).await {
-                is_complete = false;
-            } else {
-                add_topic(
-                    pass,
-                    &topic.name,
-                    source.map_or(topic.partitions.len(), |it| it.partitions.len()),
-                    &mut progress,
-                );
-            }
+            let partitions = source.map_or(topic.partitions.len(), |it| it.partitions.len());
+            let is_stopped = self.is_overdue(pass) && is_failing(pass, topic);
+            add_topic(pass, &topic.name, partitions, if is_stopped { &mut stopped } else { &mut progress });
         }
 
-        for topic in pass.snapshot.metadata.topics.iter().filter(|topic| pass.lacks_copy(name_of(topic))) {
-            is_complete = false;
-            if pass.snapshot.has_transactions && pass.cx.link.state == LinkState::Active {
-                add_topic(pass, name_of(topic), topic.partitions.len(), &mut progress);
-            }
+        let is_complete = stopped.is_empty()
+            && pass.groups.failures.is_empty()
+            && !pass.snapshot.has_lost_all(pass.image, pass.cx.link.id);
+        if !stopped.is_empty() && pass.cx.link.state == LinkState::Active && pass.snapshot.may_have_transactions().await
+        {
+            progress.append(&mut stopped);
         }
 
         if let Some(sample) = self.barrier.advance(Sample::take(pass), &progress) {
@@ -99,11 +92,33 @@ impl Samples {
         self.barrier.pending().is_some_and(|(sample, _)| pass.began_ms - sample.at_ms >= PATIENCE_MS)
     }
 
+    /// The copies in which the group's present offsets still wait, once for each partition.
+    pub fn delayed<'a>(&'a self, pass: Pass<'a>, id: &'a str) -> impl Iterator<Item = &'a TopicImage> {
+        pass.groups.groups[id].offsets.iter().filter_map(move |(name, index, position)| {
+            let topic = pass.copy(name)?;
+            let released = self.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
+            (released != Some(position)).then_some(topic)
+        })
+    }
+
     /// The topics whose records the next offsets wait for.
     pub fn awaited(&self) -> BTreeSet<&str> {
         let partitions = self.barrier.pending().into_iter().flat_map(|(_, partitions)| partitions);
         partitions.map(|(topic, _)| topic.as_str()).collect()
     }
+}
+
+/// The selected topics without a copy.
+fn uncopied(pass: Pass<'_>) -> Progress {
+    let mut progress = Progress::new();
+
+    for topic in pass.snapshot.metadata.topics.iter().filter(|topic| pass.lacks_copy(name_of(topic))) {
+        add_topic(pass, name_of(topic), topic.partitions.len(), &mut progress);
+    }
+    for name in &pass.hidden.topics {
+        add_topic(pass, name, 1, &mut progress);
+    }
+    progress
 }
 
 fn add_topic(pass: Pass<'_>, name: &str, partitions: usize, progress: &mut Progress) {
@@ -119,11 +134,6 @@ fn add_topic(pass: Pass<'_>, name: &str, partitions: usize, progress: &mut Progr
 /// Whether the source may still have the topic, although it does not list it.
 async fn is_hidden(pass: Pass<'_>, topic: &TopicImage) -> bool {
     pass.snapshot.named(&topic.name).is_none() && !pass.snapshot.is_deleted(&topic.name).await
-}
-
-async fn may_have_transactions(pass: Pass<'_>, topic: &TopicImage) -> bool {
-    let is_empty = pass.ends.committed(topic).is_some_and(|all| all.iter().all(|it| it.log_end_offset == 0));
-    if is_empty { pass.snapshot.has_transactions } else { pass.cx.local.has_transactions(topic).await }
 }
 
 fn is_failing(pass: Pass<'_>, topic: &TopicImage) -> bool {

@@ -23,7 +23,7 @@ pub(crate) async fn follow(pass: Pass<'_>, known: &KnownGroups) -> Result<Findin
     let has_lost_all = pass.snapshot.has_lost_all(pass.image, cx.link.id);
     let mut outdated = BTreeSet::new();
     let mut changes = Vec::new();
-    for (group, values) in source.iter().filter(|(group, _)| !known.moved.contains(*group)) {
+    for (group, values) in source.iter().filter(|(group, _)| !known.moved.contains_key(*group)) {
         let before = owned.remove(group).unwrap_or_default();
         let keeps_values = has_lost_all || known.last_copied.contains_key(group);
 

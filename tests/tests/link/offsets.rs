@@ -1,0 +1,160 @@
+//! Offsets that are delayed, unknown or lost do not make a group skip records.
+
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::{GroupId, OffsetCommitRequest, TopicName};
+use millrace_tests::raw::Conn;
+
+use super::fixture::*;
+use super::*;
+use crate::link_kafka::writer::Writer;
+
+/// Billing has 10 here and 22 at the source. Its results are behind the returned open transaction.
+fn with_delayed_results() -> Result<(Pair, Link, Writer)> {
+    let pair = filled(&["orders", "results"])?;
+    let link = pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+
+    let blocker = Writer::transactional(&pair.source, "blocker")?;
+    blocker.write("results", 0, 900..901)?;
+    process(&pair.source)?;
+    Ok((pair, link, blocker))
+}
+
+fn process(source: &Cluster) -> Result<()> {
+    let application = Writer::transactional(source, "application")?;
+    application.write("results", 0, 10..22)?;
+    application.add_offset(source, "billing", "orders", 22)?;
+    application.commit()?;
+    wait_for_offset(source, "billing", "orders", 22)
+}
+
+#[test]
+fn the_promotion_of_an_input_alone_waits_for_the_results_of_its_offsets() -> Result<()> {
+    let (pair, link, blocker) = with_delayed_results()?;
+    link.output(&["promote", "--topics", "orders", "--yes", "--max-wait", "4"])?;
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(10));
+    wait_for_finding(&link, "warning", "results: the offsets of all groups wait")?;
+
+    blocker.abort()?;
+    link.run(&["promote", "--topics", "orders", "--yes"])?;
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(22));
+    Ok(())
+}
+
+#[test]
+fn an_offset_waits_for_a_failing_topic_whose_first_transaction_is_not_copied() -> Result<()> {
+    let (pair, link) = link_as_user(&["orders", "results"], &[])?;
+    follow(&pair, &["billing"])?;
+    run(&pair.source, "acl add link read topic results --deny --yes")?;
+    run(&pair.source, "acl add link all topic __transaction_state --deny --yes")?;
+    wait_for_error(&link, "results")?;
+
+    process(&pair.source)?;
+    wait_for_finding(&link, "warning", "results: the offsets of all groups wait")?;
+    holds("billing is at 10", || Ok(committed(&pair.target, "billing", "orders")? == Some(10)))
+}
+
+#[test]
+fn a_forced_promotion_leaves_no_group_without_an_offset() -> Result<()> {
+    let (pair, link, _blocker) = with_delayed_results()?;
+    commit(&pair.source, "newcomer", "orders", 40)?;
+    wait_for_output(&pair.target, "link status old -o json", "newcomer")?;
+
+    link.run(&["promote", "--force", "--yes"])?;
+    assert_eq!(committed(&pair.target, "newcomer", "orders")?, Some(0));
+    Ok(())
+}
+
+#[test]
+fn a_forced_promotion_leaves_no_copied_offset_before_the_log_start() -> Result<()> {
+    let mut pair = filled(&["orders"])?;
+    let link = Link::create(&pair.target, &pair.source.bootstrap(), &["-c", "refresh.topics.interval.seconds=3600"])?;
+    commit(&pair.source, "billing", "orders", 10)?;
+    until("the offset", || {
+        link.status()?;
+        Ok(committed(&pair.target, "billing", "orders")? == Some(10))
+    })?;
+
+    commit(&pair.source, "billing", "orders", 60)?;
+    run(&pair.source, "topic trim orders --before 60 --yes")?;
+    pair.wait_for_bounds("orders")?;
+    pair.source.kill9(1)?;
+
+    link.run(&["promote", "--force", "--yes"])?;
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(60));
+    Ok(())
+}
+
+#[test]
+fn a_moved_group_gets_offsets_again_for_a_topic_that_is_copied_again() -> Result<()> {
+    let pair = filled(&["orders", "payments"])?;
+    commit(&pair.source, "billing", "payments", 30)?;
+    let link = pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+    run(&pair.target, "link move-group old billing")?;
+    commit(&pair.target, "billing", "payments", 5)?;
+
+    run(&pair.target, "topic delete orders --yes")?;
+    pair.wait_for_bounds("orders")?;
+    link.promote()?;
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(10));
+    assert_eq!(committed(&pair.target, "billing", "payments")?, Some(5));
+    Ok(())
+}
+
+#[test]
+fn a_trial_run_that_began_before_the_first_copied_offset_delays_a_promotion() -> Result<()> {
+    let pair = filled(&["orders"])?;
+    let link = pair.link(&[])?;
+    pair.wait_for_bounds("orders")?;
+    commit(&pair.target, "billing", "orders", 100)?;
+    let trial = member(&pair.target, "billing", "orders")?;
+
+    commit(&pair.source, "billing", "orders", 10)?;
+    wait_for_finding(&link, "warning", "billing")?;
+    commit(&pair.source, "billing", "orders", 21)?;
+    fails(&pair.target, "link promote old --yes --max-wait 5", 1)?;
+
+    drop(trial);
+    link.promote()?;
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(21));
+    Ok(())
+}
+
+#[test]
+fn topics_and_groups_that_the_source_has_always_hidden_are_named() -> Result<()> {
+    let (pair, link) = link_as_user(&["orders", "secrets"], &["all topic secrets", "all group audit"])?;
+    commit(&pair.source, "audit", "orders", 10)?;
+    wait_for_finding(&link, "warning", "may hide")?;
+
+    run(&pair.source, "acl add link describe cluster")?;
+    wait_for_finding(&link, "problem", "secrets")?;
+    wait_for_finding(&link, "problem", "audit")?;
+    fails(&pair.target, "link promote old --yes --max-wait 3", 1)?;
+
+    link.run(&["alter", "--exclude-topics", "secrets", "--exclude-groups", "audit"])?;
+    link.promote()
+}
+
+#[test]
+fn a_user_cannot_commit_as_a_link() -> Result<()> {
+    const OFFSET_METADATA_TOO_LARGE: i16 = 12;
+
+    let (target, port) = with_users()?;
+    let mut pair = Pair { source: Cluster::start(&nodes(1))?, target };
+    fill(&mut pair.source, &["orders"])?;
+    pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+    run(&pair.target, "acl add alice read topic orders")?;
+    run(&pair.target, "acl add alice read group own")?;
+
+    let partition = OffsetCommitRequestPartition::default()
+        .with_committed_leader_epoch(-2)
+        .with_committed_metadata(Some("x".repeat(5_000).into()));
+    let topic =
+        OffsetCommitRequestTopic::default().with_name(TopicName("orders".into())).with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default().with_group_id(GroupId("own".into())).with_topics(vec![topic]);
+    let response = Conn::open(port)?.log_in("alice", PASSWORD)?.request(8, &request)?;
+    assert_eq!(response.topics[0].partitions[0].error_code, OFFSET_METADATA_TOO_LARGE);
+    Ok(())
+}
