@@ -198,7 +198,9 @@ impl Subcommand for Delete {
                 link.topics.into_iter().filter(|it| !it.is_promoted()).map(|it| it.name).collect();
             if !copies.is_empty() {
                 let copies = format!("{} copied topic(s) on this cluster: {}", copies.len(), some(copies));
-                self.safety.confirm(&format!("This deletes {copies}."))?;
+                self.safety.confirm(&format!(
+                    "This deletes {copies}. If no copied topic remains, it also deletes the link's ACLs and quotas."
+                ))?;
                 done = format!("deleted with {copies}");
             }
         }

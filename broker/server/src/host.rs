@@ -108,6 +108,10 @@ impl LinkHost for BrokerHost {
         &self.broker.replicas
     }
 
+    fn allows_everyone(&self) -> bool {
+        self.broker.security.authorizer.is_open_by_default()
+    }
+
     fn offset_metadata_limit(&self) -> usize {
         self.broker.config.current().groups.offset_metadata_max_bytes.try_into().unwrap_or(0)
     }

@@ -8,7 +8,7 @@ use super::*;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 
 /// Returns the target's port for users too.
-fn with_acls(topics: &[&str], acls: &[&str]) -> Result<(Pair, u16)> {
+pub fn with_acls(topics: &[&str], acls: &[&str]) -> Result<(Pair, u16)> {
     let mut source = Cluster::start(&guarded().env("CLUSTER_ID", CLUSTER_ID))?;
     fill(&mut source, topics)?;
     for acl in acls {
@@ -20,17 +20,17 @@ fn with_acls(topics: &[&str], acls: &[&str]) -> Result<(Pair, u16)> {
 }
 
 /// Waits until the link has applied the source's present ACLs. `marker` is a new name.
-fn wait_for_acls(pair: &Pair, marker: &str) -> Result<()> {
+pub fn wait_for_acls(pair: &Pair, marker: &str) -> Result<()> {
     run(&pair.source, &format!("acl add {marker} read group {marker}"))?;
     wait_for_output(&pair.target, "acl list", marker)
 }
 
-fn may_read(port: u16, user: &str, topic: &str) -> Result<bool> {
+pub fn may_read(port: u16, user: &str, topic: &str) -> Result<bool> {
     let part = FetchPart { topic, partition: 0, offset: 0, max_bytes: 1000 };
     Ok(Conn::open(port)?.log_in(user, PASSWORD)?.fetch(&part, 0)?.error != TOPIC_AUTHORIZATION_FAILED)
 }
 
-fn may_write(port: u16, user: &str, topic: &str) -> Result<bool> {
+pub fn may_write(port: u16, user: &str, topic: &str) -> Result<bool> {
     let part = ProducePart { topic, partition: 0, batch: &sample_batch(10, 10) };
     Ok(Conn::open(port)?.log_in(user, PASSWORD)?.produce(&part, -1)?.error != TOPIC_AUTHORIZATION_FAILED)
 }
@@ -163,4 +163,42 @@ fn a_group_that_is_excluded_later_keeps_its_grant_until_the_source_revokes_it() 
     wait_for_acls(&pair, "revoked")?;
     assert!(!run(&pair.target, "acl list")?.contains("User:alice"));
     Ok(())
+}
+
+#[test]
+fn a_cluster_that_is_open_by_default_gets_no_topic_before_its_acls() -> Result<()> {
+    let open = guarded().set("allow.everyone.if.no.acl.found", "true");
+    let (mut pair, link) = link_as_user_to(&open, &["orders"], &[])?;
+    link.run(&["alter", "--acls"])?;
+    wait_for_finding(&link, "problem", "CLUSTER_AUTHORIZATION_FAILED")?;
+
+    fill(&mut pair.source, &["wages"])?;
+    wait_for_finding(&link, "problem", "wages")?;
+    assert!(!has_topic(&pair.target, "wages")?);
+
+    run(&pair.source, "acl add link describe cluster")?;
+    pair.wait_for_bounds("wages")
+}
+
+#[test]
+fn a_copy_that_is_open_for_lack_of_an_acl_is_named() -> Result<()> {
+    let mut pair = Pair::start(&guarded(), &guarded().set("allow.everyone.if.no.acl.found", "true"))?;
+    fill(&mut pair.source, &["wages"])?;
+
+    let checked = json(&pair.target, &format!("link check --acls --source {}", pair.source.bootstrap()))?;
+    assert!(has_finding(&checked, "warning", "wages: no ACL applies"), "{checked:#}");
+    wait_for_finding(&pair.link(&["--acls"])?, "warning", "all users may use")
+}
+
+#[test]
+fn quotas_stay_when_an_empty_source_gets_a_new_topic() -> Result<()> {
+    let (mut pair, _) = with_acls(&["orders"], &[])?;
+    run(&pair.source, "quota set --user alice producer_byte_rate=1000000")?;
+    pair.link(&["--quotas"])?;
+    pair.wait_for_bounds("orders")?;
+
+    lose_disk(&mut pair.source)?;
+    fill(&mut pair.source, &["heartbeat"])?;
+    pair.wait_for_bounds("heartbeat")?;
+    holds("Alice has her quota", || Ok(run(&pair.target, "quota list")?.contains("alice")))
 }

@@ -11,6 +11,27 @@ struct Subject {
     text: &'static str,
 }
 
+const ACL: Subject = Subject {
+    create: "acl add alice read topic ord --prefixed",
+    list: "acl list",
+    delete: "acl remove --principal alice --yes",
+    text: "alice",
+};
+
+const QUOTA: Subject = Subject {
+    create: "quota set --user alice producer_byte_rate=1000000",
+    list: "quota list",
+    delete: "quota unset --user alice",
+    text: "alice",
+};
+
+const SETTING: Subject = Subject {
+    create: "config set group billing consumer.session.timeout.ms=54321",
+    list: "config list group billing -o json",
+    delete: "config unset group billing consumer.session.timeout.ms",
+    text: "54321",
+};
+
 /// In a cycle of two clusters and one of three, deletes the subject at its origin while the others still have it.
 fn does_not_return(subject: &Subject) -> Result<()> {
     for size in [2, 3] {
@@ -37,32 +58,17 @@ fn does_not_return(subject: &Subject) -> Result<()> {
 
 #[test]
 fn a_revoked_acl_does_not_return() -> Result<()> {
-    does_not_return(&Subject {
-        create: "acl add alice read topic ord --prefixed",
-        list: "acl list",
-        delete: "acl remove --principal alice --yes",
-        text: "alice",
-    })
+    does_not_return(&ACL)
 }
 
 #[test]
 fn a_removed_quota_does_not_return() -> Result<()> {
-    does_not_return(&Subject {
-        create: "quota set --user alice producer_byte_rate=1000000",
-        list: "quota list",
-        delete: "quota unset --user alice",
-        text: "alice",
-    })
+    does_not_return(&QUOTA)
 }
 
 #[test]
 fn a_removed_group_setting_does_not_return() -> Result<()> {
-    does_not_return(&Subject {
-        create: "config set group billing consumer.session.timeout.ms=54321",
-        list: "config list group billing -o json",
-        delete: "config unset group billing consumer.session.timeout.ms",
-        text: "54321",
-    })
+    does_not_return(&SETTING)
 }
 
 #[test]
@@ -73,4 +79,35 @@ fn a_deleted_topic_does_not_return() -> Result<()> {
         delete: "topic delete obsolete --yes",
         text: "obsolete",
     })
+}
+
+#[test]
+fn nothing_returns_after_the_other_link_has_ended() -> Result<()> {
+    let subjects = [ACL, QUOTA, SETTING];
+    let mut pair = Pair::start(&guarded(), &guarded())?;
+    fill(&mut pair.source, &["news"])?;
+    fill(&mut pair.target, &["other"])?;
+    let forward = pair.link(&["--acls", "--quotas", "--topics", "news"])?;
+    for subject in &subjects {
+        run(&pair.source, subject.create)?;
+        wait_for_output(&pair.target, subject.list, subject.text)?;
+    }
+
+    let origin = &pair.source;
+    let back = Link::create(
+        origin,
+        &pair.target.bootstrap(),
+        &[["--acls", "--quotas"], ["--topics", "other"], FAST].concat(),
+    )?;
+    until("a comparison", || Ok(back.status()?["refreshed_ms"].is_number()))?;
+    forward.promote()?;
+    forward.run(&["delete"])?;
+
+    for subject in &subjects {
+        run(origin, subject.delete)?;
+    }
+    for subject in &subjects {
+        holds(subject.delete, || Ok(!run(origin, subject.list)?.contains(subject.text)))?;
+    }
+    wait_for_finding(&back, "warning", "has come from this cluster")
 }

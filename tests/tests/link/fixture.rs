@@ -63,6 +63,10 @@ pub fn follow(pair: &Pair, groups: &[&str]) -> Result<()> {
 
 /// Links as a user who may read all topics and groups apart from `denials`, and has no right on the cluster.
 pub fn link_as_user(topics: &[&str], denials: &[&str]) -> Result<(Pair, Link)> {
+    link_as_user_to(&nodes(1), topics, denials)
+}
+
+pub fn link_as_user_to(target: &Plan, topics: &[&str], denials: &[&str]) -> Result<(Pair, Link)> {
     let (mut source, port) = with_users()?;
     fill(&mut source, topics)?;
     run(&source, "acl add link read,describe-configs topic *")?;
@@ -76,7 +80,7 @@ pub fn link_as_user(topics: &[&str], denials: &[&str]) -> Result<(Pair, Link)> {
     let login = format!("{PLAIN} required username=\"link\" password=\"{PASSWORD}\";");
     std::fs::write(&file, format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config={login}"))?;
 
-    let target = Cluster::start(&nodes(1))?;
+    let target = Cluster::start(target)?;
     let link = Link::create(&target, &format!("127.0.0.1:{port}"), &[["--source-config", &file], FAST].concat())?;
     Ok((Pair { source, target }, link))
 }

@@ -18,6 +18,7 @@ mod retention;
 mod security;
 mod share_groups;
 mod standby;
+mod waves;
 
 use std::process::{Command, Output};
 use std::time::Duration;

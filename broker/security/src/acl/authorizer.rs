@@ -175,6 +175,11 @@ impl Authorizer {
         matches!(self.mode, Mode::Acls { .. })
     }
 
+    /// Whether it has `allow.everyone.if.no.acl.found`.
+    pub fn is_open_by_default(&self) -> bool {
+        matches!(&self.mode, Mode::Acls { config, .. } if config.allow_if_no_acl)
+    }
+
     /// Replaces all ACLs, at a cost that follows the change. Calls must not overlap.
     pub fn follow(&self, acls: &AclSet) {
         if let Mode::Acls { index, .. } = &self.mode

@@ -18,6 +18,11 @@ pub trait LinkHost: LocalBroker {
         usize::MAX
     }
 
+    /// Whether an authorizer has `allow.everyone.if.no.acl.found`.
+    fn allows_everyone(&self) -> bool {
+        false
+    }
+
     /// Wall-clock time.
     fn now_ms(&self) -> i64;
 }

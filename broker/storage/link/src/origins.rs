@@ -2,6 +2,7 @@
 //!
 //! A Millrace source sends them with the items, and a link leaves out what has passed through its own cluster.
 //! Otherwise two clusters that copy each other would restore what one of them has deleted.
+//! The source forgets an origin when its link is promoted or deleted, so a link also remembers what it has left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub(crate) const TOPICS: &str = "origins/topics";
 pub(crate) const SETTINGS: &str = "origins/group-settings";
 pub(crate) const OWNED_SETTINGS: &str = "group-settings";
 
+pub(crate) const NOT_RETURNED: &str = "not copied, because it has come from this cluster, which no longer has it";
+
 /// By group and setting: the value that the link has set, and during a change also the one before.
 pub(crate) type OwnedSettings = BTreeMap<String, BTreeMap<String, BTreeSet<String>>>;
 
@@ -43,6 +46,26 @@ impl Origins {
 
     pub fn is_from(&self, image: &Image, item: &str) -> bool {
         self.0.get(item).is_some_and(|clusters| clusters.contains(&*image.cluster_id))
+    }
+
+    /// Those of `unmarked`, the source's other items, that it has had ever since it named this cluster as their origin.
+    pub async fn remember_own(
+        &self,
+        host: &dyn LinkHost,
+        link: &Link,
+        name: &str,
+        unmarked: BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, LinkError> {
+        let image = host.image();
+        let mut own = BTreeSet::new();
+
+        documents::update(host, link, &format!("{name}/own"), |stored: &mut BTreeSet<String>| {
+            stored.retain(|item| unmarked.contains(item));
+            own.clone_from(stored);
+            stored.extend(self.0.keys().filter(|item| self.is_from(&image, item)).cloned());
+        })
+        .await?;
+        Ok(own)
     }
 
     /// Call it before the items change. Those that the source no longer has keep their origins while they are here.

@@ -6,6 +6,7 @@ use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::link::{CopyState, Link};
+use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
 use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaValue};
 use millrace_metadata::{ApiError, ErrorCode, Image, Record};
 
@@ -27,8 +28,9 @@ pub(super) fn follow(
     let mut changed = link.clone();
     if let Some(source) = acls {
         let before = draft.image().acls().clone();
+        revoke_in_other_links(draft, link, source);
         changed.acls = follow_acls(draft, link, source)?;
-        check_frozen_topics(draft.image(), link, &before)?;
+        check_frozen_topics(draft.image(), &before)?;
     }
     if let Some(source) = quotas {
         changed.quotas = follow_quotas(draft, &link.quotas, source)?;
@@ -36,6 +38,40 @@ pub(super) fn follow(
 
     if changed != *link {
         draft.push(Record::Link(Box::new(changed)));
+    }
+    Ok(())
+}
+
+/// A grant that the source has deleted must not stay because another link from that source no longer reads it.
+fn revoke_in_other_links(draft: &mut Draft, link: &Link, source: &[Acl]) {
+    let source: BTreeSet<&Acl> = source.iter().collect();
+    let dropped = link.acls.iter().filter(|acl| acl.permission == Permission::Allow && !source.contains(acl));
+    let revoked: BTreeSet<&Acl> = dropped.filter(|acl| is_always_selected(draft.image(), link, acl)).collect();
+
+    for other in draft.image().links().clone().values() {
+        let is_sibling = other.id != link.id && other.source_cluster_id == link.source_cluster_id;
+        if is_sibling && other.acls.iter().any(|acl| revoked.contains(acl)) {
+            let acls = other.acls.iter().filter(|acl| !revoked.contains(acl)).cloned().collect();
+            draft.push(Record::Link(Box::new(Link { acls, ..Link::clone(other) })));
+        }
+    }
+}
+
+/// A link also drops the grant of a topic that it no longer selects.
+fn is_always_selected(image: &Image, link: &Link, acl: &Acl) -> bool {
+    let names_topic = acl.kind == ResourceKind::Topic && acl.pattern == Pattern::Literal && acl.name != WILDCARD;
+    let topic = if acl.name.starts_with(SUBJECT_PREFIX) { SCHEMAS } else { &acl.name };
+
+    !names_topic || image.topic(topic).and_then(|topic| topic.copy.as_ref()).is_some_and(|copy| copy.link == link.id)
+}
+
+/// For a link that is deleted with its copies. No later link would revoke what it leaves.
+pub(super) fn delete_unless_needed(draft: &mut Draft, link: &Link) -> Result<(), ApiError> {
+    let has_copies = draft.image().topics().any(|topic| topic.copy.is_some());
+
+    if !has_copies && link.deleted_topics.is_empty() {
+        follow_acls(draft, link, &[])?;
+        follow_quotas(draft, &link.quotas, &[])?;
     }
     Ok(())
 }
@@ -63,11 +99,12 @@ fn follow_acls(draft: &mut Draft, link: &Link, source: &[Acl]) -> Result<Vec<Acl
 }
 
 /// A promoted or failed copy keeps its rules. The command may have been decided while it was still copying.
-fn check_frozen_topics(image: &Image, link: &Link, before: &AclSet) -> Result<(), ApiError> {
-    let frozen =
-        image.copies(link.id).filter(|(_, copy)| !matches!(copy.state, CopyState::Copying | CopyState::Promoting));
+fn check_frozen_topics(image: &Image, before: &AclSet) -> Result<(), ApiError> {
+    let frozen = image.topics().filter(|topic| {
+        topic.copy.as_ref().is_some_and(|copy| !matches!(copy.state, CopyState::Copying | CopyState::Promoting))
+    });
 
-    for (topic, _) in frozen {
+    for topic in frozen {
         if rules_of(before, &topic.name) != rules_of(image.acls(), &topic.name) {
             let why = format!("The copy of {} has ended, and keeps its ACLs.", topic.name);
             return Err(ApiError::new(ErrorCode::InvalidUpdateVersion, why));

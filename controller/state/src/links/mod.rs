@@ -90,6 +90,9 @@ fn change(draft: &mut Draft, link: &Link, command: &LinkCommand, cx: &mut Cx<'_>
         }
         LinkCommand::Delete { with_copies } => {
             copies::delete_unpromoted(draft, link, *with_copies)?;
+            if *with_copies {
+                access::delete_unless_needed(draft, link)?;
+            }
             delete_documents(draft, link);
             draft.push(Record::RemoveLink { name: link.name.clone() });
         }

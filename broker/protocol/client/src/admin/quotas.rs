@@ -25,15 +25,16 @@ pub struct Quota {
 impl Client {
     /// The quotas of one entity, or of all, sorted by entity.
     pub async fn describe_quotas(&self, entity: Option<&QuotaEntity>) -> Result<Vec<Quota>, Error> {
-        Ok(self.describe_quotas_with(entity, TaggedFields::new()).await?.0)
+        self.describe_quotas_with(entity, TaggedFields::new()).await?.0.into_iter().collect()
     }
 
-    /// As [`Client::describe_quotas`], with the tagged fields of the request and of the response.
+    /// As [`Client::describe_quotas`], with the tagged fields of the request and of the response. An entity
+    /// that only Kafka accepts, such as a host name, has its own error.
     pub async fn describe_quotas_with(
         &self,
         entity: Option<&QuotaEntity>,
         fields: TaggedFields,
-    ) -> Result<(Vec<Quota>, TaggedFields), Error> {
+    ) -> Result<(Vec<Result<Quota, Error>>, TaggedFields), Error> {
         let component = |(kind, name): (&str, &EntityName)| {
             ComponentData::default()
                 .with_entity_type(str_bytes(kind))
@@ -54,14 +55,14 @@ impl Client {
             let parts = entry.entity.iter();
             let parts =
                 parts.map(|part| (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string)));
-            let entity = QuotaEntity::from_parts(parts).map_err(Error::InvalidMessage)?;
+            let entity = QuotaEntity::from_parts(parts).map_err(Error::InvalidMessage);
             let mut limits: Vec<(String, f64)> =
                 entry.values.iter().map(|one| (one.key.to_string(), one.value)).collect();
             limits.sort_by(|a, b| a.0.cmp(&b.0));
-            quotas.push(Quota { entity, limits });
+            quotas.push(entity.map(|entity| Quota { entity, limits }));
         }
 
-        quotas.sort_by(|a, b| a.entity.cmp(&b.entity));
+        quotas.sort_by_cached_key(|quota| quota.as_ref().ok().map(|quota| quota.entity.clone()));
         Ok((quotas, response.unknown_tagged_fields))
     }
 

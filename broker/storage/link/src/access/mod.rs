@@ -4,3 +4,4 @@ pub(crate) mod patterns;
 pub(crate) mod plan;
 pub(crate) mod scope;
 pub(crate) mod text;
+pub(crate) mod unprotected;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use millrace_metadata::acl::{Acl, Pattern, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL};
+use millrace_metadata::names::SUBJECT_PREFIX;
 
 pub(crate) fn names_one(acl: &Acl) -> bool {
     acl.pattern == Pattern::Literal && acl.name != WILDCARD
@@ -34,4 +35,14 @@ pub(crate) fn is_topic_grant(acl: &Acl) -> bool {
 
 pub(crate) fn share_principal(a: &Acl, b: &Acl) -> bool {
     a.principal == b.principal || a.principal == WILDCARD_PRINCIPAL || b.principal == WILDCARD_PRINCIPAL
+}
+
+/// Whether some request matches both, whatever its operation and host are.
+pub(crate) fn overlap(a: &Acl, b: &Acl) -> bool {
+    a.kind == b.kind && share_principal(a, b) && (matches(a, prefix(b)) || matches(b, prefix(a)))
+}
+
+/// The names of the registry's subjects to which the topic's ACLs apply too.
+pub(crate) fn subjects_of(topic: &str) -> [String; 2] {
+    ["key", "value"].map(|part| format!("{SUBJECT_PREFIX}{topic}-{part}"))
 }

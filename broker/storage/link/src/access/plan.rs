@@ -8,7 +8,7 @@ use millrace_metadata::Image;
 use millrace_metadata::acl::{Acl, Pattern, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL};
 use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
 
-use super::patterns::{covers, is_topic_grant, matches, matching, names_one, prefix, share_principal};
+use super::patterns::{covers, is_topic_grant, matches, matching, names_one, prefix, share_principal, subjects_of};
 
 /// The inputs of one decision.
 pub struct AclPlanner<'a> {
@@ -35,8 +35,13 @@ impl AclPlanner<'_> {
         let (withheld, copied): (Vec<&Acl>, Vec<&Acl>) =
             self.source.iter().partition(|acl| self.covers_frozen(acl) && !self.image.acls().contains(acl));
 
+        let source: BTreeSet<&Acl> = self.source.iter().collect();
+        let deleted: Vec<&Acl> =
+            self.owned.iter().filter(|acl| self.image.acls().contains(acl) && !source.contains(acl)).collect();
+
         let mut wanted: BTreeSet<Acl> = copied.iter().copied().cloned().collect();
-        wanted.extend(self.kept());
+        wanted.extend(self.kept(&deleted));
+        wanted.extend(self.subject_denials(&withheld, &deleted));
 
         for acl in withheld.into_iter().filter(|acl| !names_one(acl)) {
             wanted.extend(self.on_followed(acl));
@@ -51,9 +56,8 @@ impl AclPlanner<'_> {
     }
 
     /// What remains of the ACLs that the source has deleted.
-    fn kept(&self) -> Vec<Acl> {
-        let source: BTreeSet<&Acl> = self.source.iter().collect();
-        let deleted = self.owned.iter().filter(|acl| self.image.acls().contains(acl) && !source.contains(acl));
+    fn kept(&self, deleted: &[&Acl]) -> Vec<Acl> {
+        let deleted = deleted.iter().copied();
         // The source may have lost its disks.
         if self.topics.followed.is_empty() && !self.topics.frozen.is_empty() {
             return deleted.cloned().collect();
@@ -72,6 +76,34 @@ impl AclPlanner<'_> {
             }
         }
         kept
+    }
+
+    /// A subject has the ACLs of two names: its own and its topic's. If only one of them keeps its rules, a grant on
+    /// either would otherwise be here without the denials on the other.
+    fn subject_denials(&self, withheld: &[&Acl], deleted: &[&Acl]) -> Vec<Acl> {
+        let are_schemas_frozen = self.topics.frozen.contains(SCHEMAS);
+        if !are_schemas_frozen && !self.topics.followed.contains(SCHEMAS) {
+            return Vec::new();
+        }
+
+        let mut denials = Vec::new();
+        for topic in if are_schemas_frozen { &self.topics.followed } else { &self.topics.frozen } {
+            for subject in subjects_of(topic) {
+                let (frozen, followed) = if are_schemas_frozen { (&*subject, *topic) } else { (*topic, &*subject) };
+                let added = withheld.iter().filter(|acl| denies_only(acl, frozen, followed));
+                let kept = deleted.iter().filter(|acl| {
+                    denies_only(acl, followed, frozen)
+                        && deleted.iter().any(|it| is_topic_grant(it) && covers(it, frozen) && share_principal(it, acl))
+                });
+
+                denials.extend(added.chain(kept).map(|acl| Acl {
+                    pattern: Pattern::Literal,
+                    name: subject.clone(),
+                    ..(*acl).clone()
+                }));
+            }
+        }
+        denials
     }
 
     pub(crate) fn covers_frozen(&self, acl: &Acl) -> bool {
@@ -118,6 +150,10 @@ fn narrow<'a>(acl: &'a Acl, names: &'a BTreeSet<&'a str>) -> impl Iterator<Item 
     named.map(|name| Acl { pattern: Pattern::Literal, name: name.to_owned(), ..acl.clone() }).chain(subjects)
 }
 
+fn denies_only(acl: &Acl, name: &str, other: &str) -> bool {
+    acl.permission == Permission::Deny && covers(acl, name) && !covers(acl, other)
+}
+
 fn applies_to_any(acl: &Acl, users: &BTreeSet<&str>) -> bool {
     // A grant for all users can stay, so each denial must.
     let is_general = acl.principal == WILDCARD_PRINCIPAL || acl.permission == Permission::Deny;
@@ -160,6 +196,42 @@ mod tests {
 
     fn rules(acls: &[Acl], topic: &str) -> BTreeSet<(String, Permission)> {
         acls.iter().filter(|acl| covers(acl, topic)).map(|acl| (acl.principal.clone(), acl.permission)).collect()
+    }
+
+    #[test]
+    fn a_subject_is_not_opened_when_only_it_or_its_topic_keeps_its_rules() {
+        let names = ["a", "__subject.a-value"];
+        let acl = |name: &str, permission| Acl {
+            pattern: Pattern::Literal,
+            name: name.to_owned(),
+            permission,
+            ..random_acl(&mut StdRng::seed_from_u64(0))
+        };
+
+        for (frozen, followed) in [("a", SCHEMAS), (SCHEMAS, "a")] {
+            for (denied, is_new) in [(0, true), (1, true), (0, false), (1, false)] {
+                let both = vec![acl(names[denied], Permission::Deny), acl(names[1 - denied], Permission::Allow)];
+                let (mut owned, source) = if is_new { (vec![], both) } else { (both, vec![]) };
+
+                for _ in 0..3 {
+                    let mut image = Image::default();
+                    for acl in &owned {
+                        image.apply(&Record::Acl(Box::new(acl.clone())));
+                    }
+                    let topics = Resources { followed: [followed].into(), frozen: [frozen].into() };
+                    let planner = AclPlanner {
+                        image: &image,
+                        owned: &owned,
+                        source: &source,
+                        topics,
+                        groups: Resources::default(),
+                    };
+                    owned = Vec::from_iter(planner.plan());
+
+                    assert!(owned.iter().any(|acl| acl.permission == Permission::Deny), "{frozen} {denied} {is_new}");
+                }
+            }
+        }
     }
 
     #[test]

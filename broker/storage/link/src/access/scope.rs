@@ -7,7 +7,7 @@ use millrace_metadata::link::Link;
 use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
 use millrace_metadata::{Image, TopicImage};
 
-use super::patterns::{covers, is_topic_grant, names_one, share_principal};
+use super::patterns::{covers, is_topic_grant, names_one, share_principal, subjects_of};
 use crate::settings::LinkSettings;
 
 pub(crate) struct AclScope<'a> {
@@ -20,7 +20,12 @@ pub(crate) struct AclScope<'a> {
 impl AclScope<'_> {
     /// Returns the selected ACLs and the others. A denial that limits a selected grant is selected too.
     pub fn select(&self, source: &[Acl]) -> (Vec<Acl>, Vec<Acl>) {
-        let patterns: Vec<&Acl> = source.iter().filter(|acl| is_topic_grant(acl) && !names_one(acl)).collect();
+        let patterns: Vec<&Acl> = source
+            .iter()
+            .filter(|acl| {
+                is_topic_grant(acl) && (!names_one(acl) || (acl.name.starts_with(SUBJECT_PREFIX) && self.contains(acl)))
+            })
+            .collect();
         // An operator excludes a group that already runs here, and it still needs its grants.
         let owned = self.link.iter().flat_map(|link| &link.acls);
         let of_groups: BTreeSet<&Acl> = owned.filter(|acl| acl.kind == ResourceKind::Group).collect();
@@ -49,6 +54,12 @@ impl AclScope<'_> {
         }
     }
 
+    /// Whether a grant on topics is a pattern, or names one of the link's.
+    pub fn opens_copy(&self, grant: &Acl) -> bool {
+        let topic = if grant.name.starts_with(SUBJECT_PREFIX) { SCHEMAS } else { &grant.name };
+        !names_one(grant) || self.image.topic(topic).is_some_and(|topic| self.owns(topic))
+    }
+
     fn owns(&self, topic: &TopicImage) -> bool {
         self.link.is_some_and(|link| {
             topic.copy.as_ref().is_some_and(|copy| copy.link == link.id) || link.has_deleted(&topic.name)
@@ -60,7 +71,7 @@ fn limits(acl: &Acl, grant: &Acl) -> bool {
     acl.kind == ResourceKind::Topic
         && acl.permission == Permission::Deny
         && share_principal(acl, grant)
-        && covers(grant, &acl.name)
+        && (covers(grant, &acl.name) || subjects_of(&acl.name).iter().any(|subject| covers(grant, subject)))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_client::name_of;
 use millrace_metadata::acl::{Acl, ResourceKind};
 use millrace_metadata::config::validate_group;
 use millrace_metadata::limits::LINK_ACLS_MAX;
@@ -10,9 +11,11 @@ use millrace_metadata::names::is_internal;
 use crate::access::patterns::{names_one, prefix};
 use crate::access::scope::AclScope;
 use crate::access::text::{add_command, command, describe, flag};
+use crate::access::unprotected;
 use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::group_offsets::Stability;
+use crate::host::LinkHost;
 use crate::source::access::{self, RIGHTS_REMEDY};
 use crate::source::group_settings;
 use crate::source::groups::{GroupReader, report_error};
@@ -20,9 +23,14 @@ use crate::source::snapshot::Snapshot;
 use crate::topic_plan::TopicPlanner;
 
 /// Returns the number of groups whose offsets would be copied.
-pub(super) async fn check(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findings: &mut Findings) -> usize {
+pub(super) async fn check(
+    host: &dyn LinkHost,
+    snapshot: &Snapshot,
+    planner: &TopicPlanner<'_>,
+    findings: &mut Findings,
+) -> usize {
     let settings = planner.link;
-    let acls = count_acls(snapshot, planner, findings).await;
+    let acls = count_acls(host, snapshot, planner, findings).await;
     check_access("ACLs", acls, settings.follows_acls, "Add --acls, or create them here yourself.", findings);
 
     let quotas = access::quotas(&snapshot.client, planner.image, findings).await.map(|(quotas, _)| quotas.len());
@@ -37,10 +45,14 @@ pub(super) async fn check(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findi
         );
     }
     for (user, credentials) in users.unwrap_or_default() {
-        if planner.image.scram().of(&user).is_none() {
+        let here = planner.image.scram().of(&user);
+        if here.is_none_or(|here| credentials.keys().any(|mechanism| !here.contains_key(mechanism))) {
             let mechanisms = credentials.keys().map(|mechanism| flag("mechanism", mechanism.name())).collect();
             let what = "no client can read a SCRAM user's password, so it is not copied";
-            let remedy = "Create the user here. The command asks for the password.";
+            let remedy = match here {
+                None => "Create the user here. The command asks for the password.",
+                Some(_) => "The user has other mechanisms here. Delete it, and create it again.",
+            };
             findings.warning(&user, what, remedy).with_command(command("user create", &[&user], mechanisms));
         }
     }
@@ -49,6 +61,7 @@ pub(super) async fn check(snapshot: &Snapshot, planner: &TopicPlanner<'_>, findi
 }
 
 async fn count_acls(
+    host: &dyn LinkHost,
     snapshot: &Snapshot,
     planner: &TopicPlanner<'_>,
     findings: &mut Findings,
@@ -60,6 +73,12 @@ async fn count_acls(
     }
 
     check_effect(&selected, planner, findings);
+    if planner.host.has_authorizer {
+        let topics = snapshot.metadata.topics.iter().map(name_of).collect();
+        let acls = selected.iter().chain(planner.image.acls().iter().map(|acl| &**acl));
+        unprotected::report(&topics, acls, host.allows_everyone(), findings);
+    }
+
     for acl in others.iter().filter(|acl| !planner.image.acls().contains(acl)) {
         let what = if matches!(acl.kind, ResourceKind::Topic | ResourceKind::Group) {
             "this ACL is not copied, because the link does not copy what it names"

@@ -54,7 +54,7 @@ pub(crate) async fn run(host: &Arc<dyn LinkHost>, request: CheckLinkRequest) -> 
     let planner = TopicPlanner { image: &image, host: &host.settings(), link: &settings };
     let replicas = topics::check(&planner, metadata, &snapshot.configs, estimate_ms, &mut findings);
     size::check_space(host, &size, &replicas, &mut findings).await;
-    let groups = cluster::check(&snapshot, &planner, &mut findings).await;
+    let groups = cluster::check(&**host, &snapshot, &planner, &mut findings).await;
 
     Ok(CheckLinkResponse {
         source_cluster_id: source::cluster_id(metadata).to_owned(),

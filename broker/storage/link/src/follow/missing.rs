@@ -45,6 +45,12 @@ pub(super) async fn record(cx: &Context, image: &Image, snapshot: &Snapshot) -> 
     .await
 }
 
+/// Whether the source seems to have lost its disks, even if it has new topics by now.
+pub(super) fn is_source_lost(cx: &Context, image: &Image, snapshot: &Snapshot) -> Result<bool, LinkError> {
+    let stored: MissingTopics = documents::read(image, &cx.link, NAME)?;
+    Ok(snapshot.has_lost_all(image, cx.link.id) || stored.values().any(|missing| missing.is_lost))
+}
+
 pub(super) async fn delete_copies(pass: Pass<'_>) -> Result<(), LinkError> {
     let cx = pass.cx;
     let Some(retention_ms) = cx.settings.missing_topic_retention_ms else { return Ok(()) };

@@ -6,10 +6,11 @@ use millrace_metadata::Image;
 use millrace_metadata::link::LinkCommand;
 use millrace_metadata::quota::{ClientQuota, QuotaValue};
 
+use super::missing::is_source_lost;
 use crate::context::Context;
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::origins::{self, quota_item};
+use crate::origins::{self, NOT_RETURNED, quota_item};
 use crate::source::access::{self, entity_name};
 use crate::source::snapshot::Snapshot;
 
@@ -22,6 +23,12 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot) -> Result<Findings
     let image = cx.host.image();
     let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
     let (mut quotas, origins) = access::quotas(&snapshot.client, &image, &mut findings).await?;
+
+    let own = origins.remember_own(&*cx.host, link, origins::QUOTAS, quotas.iter().map(quota_item).collect()).await?;
+    for quota in quotas.extract_if(.., |quota| own.contains(&quota_item(quota)) && current(&image, quota).is_none()) {
+        let what = format!("{} is {NOT_RETURNED}", quota.key.name());
+        findings.warning(&entity_name(&quota.entity), what, "Set it here, or delete it at the source.");
+    }
 
     let mut dropped: BTreeMap<String, &ClientQuota> = link.quotas.iter().map(|it| (quota_item(it), it)).collect();
     let mut is_changed = false;
@@ -36,7 +43,7 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot) -> Result<Findings
         }
     }
 
-    if dropped.is_empty() || snapshot.has_lost_all(&image, link.id) || !snapshot.is_current().await? {
+    if dropped.is_empty() || is_source_lost(cx, &image, snapshot)? || !snapshot.is_current().await? {
         quotas.extend(dropped.values().copied().cloned());
     } else {
         is_changed = true;

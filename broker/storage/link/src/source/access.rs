@@ -34,8 +34,12 @@ pub(crate) async fn quotas(
     let mut origins = Origins::default();
     origins.add_from(&fields);
 
+    for error in described.iter().filter_map(|quota| quota.as_ref().err()) {
+        findings.warning("", format!("a quota is not copied: {error}"), "Set another one with `millrace quota set`.");
+    }
+
     let mut quotas = Vec::new();
-    for quota in described {
+    for quota in described.into_iter().flatten() {
         for (name, value) in quota.limits {
             match QuotaKey::of(&quota.entity, &name).and_then(|key| Ok((key, key.value(value)?))) {
                 Ok((key, value)) => quotas.push(ClientQuota { entity: quota.entity.clone(), key, value: Some(value) }),

@@ -7,9 +7,10 @@ use millrace_metadata::{ConfigResource, Image, ResourceKind};
 use crate::documents;
 use crate::error::LinkError;
 use crate::findings::Findings;
+use crate::follow::missing::is_source_lost;
 use crate::follow::pass::Pass;
 use crate::known_groups::KnownGroups;
-use crate::origins::{self, OWNED_SETTINGS, OwnedSettings, setting_item};
+use crate::origins::{self, NOT_RETURNED, OWNED_SETTINGS, OwnedSettings, setting_item};
 use crate::source::group_settings;
 
 pub(crate) async fn follow(pass: Pass<'_>, known: &KnownGroups) -> Result<Findings, LinkError> {
@@ -20,7 +21,10 @@ pub(crate) async fn follow(pass: Pass<'_>, known: &KnownGroups) -> Result<Findin
     let (source, origins) =
         group_settings::read(pass.snapshot, pass.image, &cx.settings, groups, &mut findings).await?;
 
-    let has_lost_all = pass.snapshot.has_lost_all(pass.image, cx.link.id);
+    let items = source.iter().flat_map(|(group, values)| values.keys().map(|key| setting_item(group, key))).collect();
+    let own = origins.remember_own(&*cx.host, &cx.link, origins::SETTINGS, items).await?;
+
+    let has_lost_all = is_source_lost(cx, pass.image, pass.snapshot)?;
     let mut outdated = BTreeSet::new();
     let mut changes = Vec::new();
     for (group, values) in source.iter().filter(|(group, _)| !known.moved.contains_key(*group)) {
@@ -36,6 +40,8 @@ pub(crate) async fn follow(pass: Pass<'_>, known: &KnownGroups) -> Result<Findin
                     let what = format!("{key} is not copied, because it has another value here");
                     findings.warning(group, what, "Delete the group's setting here to follow the source.");
                 }
+            } else if here.is_none() && own.contains(&setting_item(group, key)) {
+                findings.warning(group, format!("{key} is {NOT_RETURNED}"), "Set it here, or delete it at the source.");
             } else if here.or(wanted).is_some() {
                 owned
                     .entry(group.clone())
