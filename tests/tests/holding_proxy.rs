@@ -8,6 +8,7 @@ use std::thread::{JoinHandle, spawn};
 
 use anyhow::Result;
 use kafka_protocol::messages::ApiKey;
+use kafka_protocol::protocol::{Decodable, decode_request_header_from_buffer};
 use millrace_tests::raw::Conn;
 
 struct Rule {
@@ -52,6 +53,12 @@ impl Proxy {
 }
 
 impl Held {
+    pub fn decode<R: Decodable>(&self) -> Result<R> {
+        let mut bytes = &self.frame[4..];
+        let header = decode_request_header_from_buffer(&mut bytes)?;
+        R::decode(&mut bytes, header.request_api_version)
+    }
+
     /// Makes the sender retry.
     pub fn disconnect_sender(self) -> Result<Held> {
         self.sender.shutdown(Shutdown::Both)?;

@@ -1,9 +1,11 @@
 //! Copies of compacted topics whose source removes tombstones early.
 
+use millrace_tests::harness::Dir;
 use rdkafka::producer::BaseRecord;
 
 use super::fixture::{names, wait_for_finding};
 use super::*;
+use crate::link_kafka::clusters::copy_dir;
 use crate::link_kafka::writer::Writer;
 
 const SHORT_MS: &str = "1000";
@@ -97,7 +99,9 @@ fn a_first_copy_may_take_longer_than_the_retention_of_tombstones() -> Result<()>
     writer.flush()?;
     erase(&pair.source, "gap")?;
 
-    let link = pair.link(&["--throttle", "200KB"])?;
+    let link = pair.link(&["--throttle", "100KB"])?;
+    until("the first records", || Ok(bounds(&pair.target, "table").is_ok_and(|bounds| bounds.1 > 0)))?;
+    link.run(&["alter", "--throttle", "200KB"])?;
     link.promote()?;
     link.run(&["verify"])
 }
@@ -120,4 +124,58 @@ fn a_late_copy_whose_keys_are_compared_continues_but_is_not_promoted_with_a_dele
 
     names(&pair.target, "link promote old --yes --max-wait 6", 1, "table")?;
     names(&pair.target, "link verify old", 6, "table")
+}
+
+#[test]
+fn an_aborted_record_does_not_hide_a_missed_tombstone() -> Result<()> {
+    let (pair, link) = paused(SHORT_MS, &COMPARE_KEYS)?;
+    erase(&pair.source, "1")?;
+    run(&pair.source, "topic alter table -c min.compaction.lag.ms=3600000 --yes")?;
+    let writer = Writer::transactional(&pair.source, "application")?;
+    writer.write("table", 0, 1..2)?;
+    writer.abort()?;
+
+    link.run(&["resume"])?;
+    names(&pair.target, "link promote old --yes", 1, "table-0 differs")
+}
+
+#[test]
+fn a_restored_source_is_found_although_it_has_compacted_the_last_copied_offset() -> Result<()> {
+    let (mut pair, link) = paused(LONG_MS, &[])?;
+    let saved = Dir::temp()?;
+    let data = pair.source.spec(1).data_dir();
+    pair.source.stop(1)?;
+    copy_dir(&data, saved.path())?;
+    pair.source.start_node(1)?;
+
+    link.run(&["resume"])?;
+    Writer::with(&pair.source, &[])?.write("table", 0, 3..5)?;
+    pair.wait_for_bounds("table")?;
+    pair.target.stop(1)?;
+    pair.source.stop(1)?;
+    copy_dir(saved.path(), &data)?;
+    pair.source.start_node(1)?;
+
+    let writer = Writer::with(&pair.source, &[])?;
+    for key in [10, 11, 11, 12] {
+        writer.write("table", 0, key..key + 1)?;
+    }
+    until("the compaction", || Ok(read(&pair.source, "table", Isolation::Committed)?.len() == 6))?;
+    pair.target.start_node(1)?;
+    names(&pair.target, "link promote old --yes", 1, "table")
+}
+
+#[test]
+fn a_promotion_finds_the_records_that_only_the_copy_has_compacted() -> Result<()> {
+    let mut pair = Pair::single_nodes()?;
+    pair.source.create_topic("table", 1, 1, &[("cleanup.policy", "compact")])?;
+    for _ in 0..2 {
+        Writer::with(&pair.source, &[])?.write("table", 0, 0..3)?;
+    }
+    pair.link(&["-c", "topic.config.segment.ms=1"])?;
+    pair.wait_for_bounds("table")?;
+    until("the compaction", || Ok(read(&pair.target, "table", Isolation::Committed)?.len() == 3))?;
+
+    run(&pair.source, "topic alter table -c cleanup.policy=delete --yes")?;
+    names(&pair.target, "link promote old --yes", 1, "table-0 differs")
 }

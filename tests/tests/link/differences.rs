@@ -1,7 +1,10 @@
 //! Commands name what this cluster lacks of its source.
 
+use kafka_protocol::messages::{ApiKey, FetchRequest};
+
 use super::fixture::*;
 use super::*;
+use crate::holding_proxy::Proxy;
 use crate::link_kafka::writer::Writer;
 
 fn has_entry(list: &Value, kind: &str, name: &str) -> bool {
@@ -104,6 +107,7 @@ fn a_complete_migration_leaves_nothing_to_confirm() -> Result<()> {
     link.run(&["verify"])?;
 
     pair.source.stop(1)?;
+    wait_for_finding(&link, "warning", "later records and commits at the source are unknown")?;
     link.run(&["delete"])
 }
 
@@ -165,15 +169,41 @@ fn a_promotion_that_gives_up_names_the_busy_topic() -> Result<()> {
 
 #[test]
 fn verify_does_not_wait_at_each_empty_partition() -> Result<()> {
-    let mut pair = Pair::single_nodes()?;
-    pair.source.create_topic("wide", 200, 1, &[])?;
-    let link = pair.link(&[])?;
-    until("the copy", || Ok(link.status()?["lag"] == 0 && has_topic(&pair.target, "wide")?))?;
+    let mut source = nodes(1).prepare()?;
+    let proxy = Proxy::start(source.addr(1))?;
+    let spec = source.spec_mut(1)?;
+    *spec = spec.clone().set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.addr));
+    source.start_node(1)?;
+    source.create_topic("empty", 1, 1, &[])?;
 
-    // A fetch that waits 100 ms in each partition would need twice this limit.
-    let start = std::time::Instant::now();
-    link.run(&["verify"])?;
-    assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
+    let mut pair = Pair { source, target: Cluster::start(&nodes(1))? };
+    let link = pair.link(&[])?;
+    pair.wait_for_bounds("empty")?;
+    link.run(&["pause"])?;
+    pair.target.restart(1)?;
+    pair.wait_for_bounds("empty")?;
+
+    let fetches = proxy.hold(ApiKey::Fetch, 0);
+    let verification = std::thread::spawn(move || link.run(&["verify"]));
+    let fetch = fetches.recv_timeout(TIMEOUT)?;
+    assert_eq!(fetch.decode::<FetchRequest>()?.max_wait_ms, 0);
+    fetch.resume()?;
+    verification.join().unwrap()
+}
+
+#[test]
+fn what_the_source_got_during_a_pause_is_shown_after_a_forced_promotion() -> Result<()> {
+    let pair = filled(&["orders"])?;
+    let link = pair.link(&[])?;
+    pair.wait_for_bounds("orders")?;
+    link.run(&["pause"])?;
+    run(&pair.source, "topic alter orders --partitions 2 --yes")?;
+    Writer::with(&pair.source, &[])?.write("orders", 1, 0..30)?;
+    append(&pair.source, "orders")?;
+
+    link.run(&["promote", "--force", "--yes"])?;
+    names(&pair.target, "link verify old", 6, "partition 1 is not copied, and has offsets 0 to 30")?;
+    assert_eq!(link.status()?["topics"][0]["lag"], 100);
     Ok(())
 }
 

@@ -1,20 +1,13 @@
 //! Sources that lose or replace their records, and brokers that are killed.
 
-use std::path::Path;
-
 use anyhow::Result;
 use millrace_tests::harness::Dir;
 use millrace_tests::raw::{ProducePart, producer_fields, sample_batch};
 
 use super::*;
+use crate::link_kafka::clusters::copy_dir;
 use crate::link_kafka::reader::numbers;
 use crate::link_kafka::writer::Writer;
-
-fn copy_dir(from: &Path, to: &Path) -> Result<()> {
-    let _ = std::fs::remove_dir_all(to);
-    ensure!(require::command("cp").arg("-a").args([from, to]).status()?.success());
-    Ok(())
-}
 
 fn error_of(link: &Link, topic: &str) -> Result<String> {
     Ok(link.wait_for_topic(topic, "failed")?["error"].to_string())

@@ -112,6 +112,7 @@ fn a_promoted_topic_stays_deleted_and_later_topics_are_reported() -> Result<()> 
     run(&pair.target, "link promote old --topics obsolete --yes")?;
     run(&pair.target, "topic delete obsolete --yes")?;
     pair.target.restart(1)?;
+    wait_for_finding(&link, "obsolete: the source has this topic")?;
 
     link.promote()?;
     assert_eq!(run(&pair.target, "topic list -o name")?, "orders\n");
@@ -121,5 +122,8 @@ fn a_promoted_topic_stays_deleted_and_later_topics_are_reported() -> Result<()> 
     wait_for_finding(&link, "\"late: the source has this topic")?;
     run(&pair.source, "topic delete orders --yes")?;
     pair.source.create_topic("orders", 1, 1, &[])?;
-    wait_for_finding(&link, "orders: the source has created the topic again")
+    wait_for_finding(&link, "orders: the source has created the topic again")?;
+
+    link.run(&["alter", "--exclude-topics", "orders,late"])?;
+    until("a status without problems", || Ok(link.output(&["status"])?.status.success()))
 }

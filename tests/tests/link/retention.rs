@@ -2,7 +2,7 @@
 
 use rdkafka::producer::BaseRecord;
 
-use super::fixture::{append, holds};
+use super::fixture::{append, has_setting, holds};
 use super::*;
 use crate::link_kafka::writer::{Writer, now_ms};
 use crate::tiering::fixture as tiering;
@@ -59,7 +59,7 @@ fn records_beyond_the_size_limit_outlast_the_link_until_a_segment_follows_them()
 #[test]
 fn expired_records_stay_for_the_time_of_a_segment_unless_all_have_expired() -> Result<()> {
     let mut pair = Pair::start(&lenient(), &nodes(1))?;
-    for (topic, ages) in [("mixed", [30, 20, 2, 0]), ("expired", [5, 4, 3, 2])] {
+    for (topic, ages) in [("mixed", [200, 30, 2, 0]), ("expired", [5, 4, 3, 2])] {
         pair.source.create_topic(topic, 1, 1, &BY_TIME)?;
         write_aged(&pair.source, topic, &ages)?;
     }
@@ -97,4 +97,28 @@ fn a_tiered_copy_keeps_records_beyond_its_limits_in_the_bucket() -> Result<()> {
 
     tiering::write(&pair.target, "sized", 900..3000)?;
     until("the deletion", || Ok(bounds(&pair.target, "sized")?.0 >= 900))
+}
+
+#[test]
+fn a_segment_from_before_a_lower_setting_stays() -> Result<()> {
+    let mut pair = Pair::start(&lenient(), &nodes(1))?;
+    pair.source.create_topic("orders", 1, 1, &BY_SIZE)?;
+    tiering::write(&pair.source, "orders", 0..3000)?;
+    pair.link(&[])?.promote()?;
+
+    wait_for_retention(&mut pair.target, "promoted")?;
+    assert_eq!(bounds(&pair.target, "orders")?, (0, 3000));
+    Ok(())
+}
+
+#[test]
+fn a_tiered_copy_follows_a_retention_below_its_local_one() -> Result<()> {
+    let (_bucket, target) = tiering::start(tiering::single_node())?;
+    let mut pair = Pair { source: Cluster::start(&nodes(1))?, target };
+    pair.source.create_topic("orders", 1, 1, &[("retention.ms", "600000")])?;
+    pair.link(&["-c", "topic.config.remote.storage.enable=true", "-c", "topic.config.local.retention.ms=3600000"])?;
+    pair.wait_for_bounds("orders")?;
+
+    run(&pair.source, "topic alter orders -c retention.ms=300000 --yes")?;
+    until("the retention", || has_setting(&pair.target, "topic orders", "retention.ms", "300000"))
 }

@@ -127,3 +127,10 @@ pub fn offsets(cluster: &Cluster, topic: &str) -> Result<Vec<Range<i64>>> {
     ensure!(!ranges.is_empty(), "no topic {topic}");
     Ok(ranges)
 }
+
+/// Replaces `to`.
+pub fn copy_dir(from: &std::path::Path, to: &std::path::Path) -> Result<()> {
+    let _ = std::fs::remove_dir_all(to);
+    anyhow::ensure!(millrace_tests::harness::require::command("cp").arg("-a").args([from, to]).status()?.success());
+    Ok(())
+}

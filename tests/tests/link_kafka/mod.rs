@@ -1,6 +1,6 @@
 //! Links from Apache Kafka. Expected records and offsets are read from Kafka with a real client.
 
-mod clusters;
+pub mod clusters;
 mod full;
 pub mod link;
 pub mod reader;

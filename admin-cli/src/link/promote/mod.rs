@@ -73,6 +73,14 @@ impl Subcommand for Promote {
             self.safety.confirm(&self.question(&link, &remaining))?;
         }
         if self.safety.dry_run() {
+            alter(&client, &self.request(&remaining)).await?;
+            if let Some(topic) = remaining.iter().find(|topic| !topic.has_all_partitions()) {
+                let what = format!(
+                    "some partitions of {} have no leader, so their lag and transactions are unknown",
+                    topic.name
+                );
+                cx.warn(&Error::failed(what, "Run `millrace doctor` to find the cause."));
+            }
             return Ok(Promoted::new(&link, before, &self.filter, self.force, true));
         }
 
@@ -102,6 +110,17 @@ enum Wait {
 impl Promote {
     fn remaining<'a>(&self, link: &'a Link) -> Vec<&'a LinkedTopic> {
         self.filter.select(link).into_iter().filter(|topic| !topic.is_promoted()).collect()
+    }
+
+    fn request(&self, topics: &[&LinkedTopic]) -> AlterLinksRequest {
+        AlterLinksRequest {
+            action: link_action::PROMOTE,
+            name: self.name.clone(),
+            topics: topics.iter().map(|topic| topic.name.clone()).collect(),
+            is_forced: self.force,
+            validate_only: self.safety.dry_run(),
+            ..Default::default()
+        }
     }
 
     fn check_possible(&self, link: &Link, topics: &[&LinkedTopic]) -> Result<(), Error> {
@@ -176,11 +195,7 @@ impl Promote {
             let cause = match wait {
                 Wait::For(cause) => cause,
                 Wait::Nothing => {
-                    let topics = topics.iter().map(|topic| topic.name.clone()).collect();
-                    let name = self.name.clone();
-                    let request =
-                        AlterLinksRequest { action: link_action::PROMOTE, name, topics, ..Default::default() };
-                    alter(client, &AlterLinksRequest { is_forced: self.force, ..request }).await?;
+                    alter(client, &self.request(&topics)).await?;
                     quiet = QuietTime::default();
                     "the brokers to end the promotion".to_owned()
                 }

@@ -1,6 +1,6 @@
 //! Compares the records of a partition and its copy, in offset order.
 //!
-//! Either side may lack a record of a compacted topic, if it has a later one with that key, or if the record was
+//! Either side may lack a record of a compacted topic, if it has a later committed one with that key, or if the record was
 //! aborted, deleted by a tombstone, or is a transaction marker.
 
 use std::collections::HashMap;
@@ -10,6 +10,7 @@ use millrace_records::OwnedRecord;
 
 /// The differences that are described. The others are only counted.
 const MAX_EXAMPLES: usize = 5;
+pub const COPY_LACKS: &str = "the copy lacks the record";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Side {
@@ -56,10 +57,7 @@ impl Outcome {
     }
 
     fn add_missing(&mut self, offset: i64, present: Side) {
-        self.add(
-            offset,
-            if present == Side::Source { "the copy lacks the record" } else { "the source lacks the record" },
-        );
+        self.add(offset, if present == Side::Source { COPY_LACKS } else { "the source lacks the record" });
     }
 }
 
@@ -70,6 +68,8 @@ pub struct Comparison {
     unexplained: HashMap<(Side, u64), i64>,
     /// By side and producer: such records of a transaction whose outcome is not known yet.
     undecided: HashMap<(Side, i64), HashMap<u64, i64>>,
+    /// By side and producer: the keys whose records before an offset are explained if its transaction commits.
+    tentative: HashMap<(Side, i64), HashMap<(Side, u64), i64>>,
     outcome: Outcome,
 }
 
@@ -80,6 +80,7 @@ impl Comparison {
             hasher: RandomState::new(),
             unexplained: HashMap::new(),
             undecided: HashMap::new(),
+            tentative: HashMap::new(),
             outcome: Outcome::default(),
         }
     }
@@ -108,7 +109,7 @@ impl Comparison {
         let Some(key) = entry.record.key.as_ref().map(|key| self.hasher.hash_one(key)) else { return };
         match entry.kind {
             Kind::Marker { .. } => {}
-            _ if entry.record.value.is_none() => self.forget(side, key),
+            _ if entry.record.value.is_none() => self.explain((side, key), side, entry),
             Kind::Plain => _ = self.unexplained.insert((side, key), offset),
             Kind::Transactional { producer_id } => {
                 self.undecided.entry((side, producer_id)).or_default().insert(key, offset);
@@ -119,6 +120,7 @@ impl Comparison {
     /// Takes a record that is beyond the compared offsets, because it may explain an earlier one.
     pub fn observe(&mut self, side: Side, entry: &Entry) {
         if !self.has_open_questions() {
+            self.tentative.clear();
             return;
         }
 
@@ -126,16 +128,36 @@ impl Comparison {
             (Kind::Marker { producer_id, is_commit }, _) => {
                 let records = self.undecided.remove(&(side, producer_id)).filter(|_| is_commit).unwrap_or_default();
                 self.unexplained.extend(records.into_iter().map(|(key, offset)| ((side, key), offset)));
+
+                let explained = self.tentative.remove(&(side, producer_id)).filter(|_| is_commit).unwrap_or_default();
+                for ((side, key), offset) in explained {
+                    self.forget(side, key, offset);
+                }
             }
-            (_, Some(key)) => self.forget(side.other(), self.hasher.hash_one(key)),
+            (_, Some(key)) => self.explain((side.other(), self.hasher.hash_one(key)), side, entry),
             (_, None) => {}
         }
     }
 
-    fn forget(&mut self, side: Side, key: u64) {
-        self.unexplained.remove(&(side, key));
+    /// `entry` of `side` lets a cleaner remove the earlier records with this key.
+    fn explain(&mut self, key: (Side, u64), side: Side, entry: &Entry) {
+        match entry.kind {
+            Kind::Transactional { producer_id } => {
+                self.tentative.entry((side, producer_id)).or_default().insert(key, entry.record.offset);
+            }
+            Kind::Plain | Kind::Marker { .. } => self.forget(key.0, key.1, entry.record.offset),
+        }
+    }
+
+    fn forget(&mut self, side: Side, key: u64, before: i64) {
+        if self.unexplained.get(&(side, key)).is_some_and(|offset| *offset < before) {
+            self.unexplained.remove(&(side, key));
+        }
+
         for (_, records) in self.undecided.iter_mut().filter(|((of, _), _)| *of == side) {
-            records.remove(&key);
+            if records.get(&key).is_some_and(|offset| *offset < before) {
+                records.remove(&key);
+            }
         }
     }
 
@@ -196,6 +218,24 @@ mod tests {
         }
 
         assert_eq!(comparison.finish(0).examples, [(2, "the copy lacks the record")]);
+    }
+
+    #[test]
+    fn only_a_committed_value_or_tombstone_explains_a_missing_record() {
+        for (value, is_commit) in [(Some("v"), false), (Some("v"), true), (None, false), (None, true)] {
+            let later = entry(1, "a", value, Kind::Transactional { producer_id: 7 });
+            let marker = entry(2, "", Some(""), Kind::Marker { producer_id: 7, is_commit });
+
+            let mut comparison = Comparison::new(true);
+            comparison.only(Side::Copy, &put(0, "a"));
+            match value {
+                Some(_) => comparison.both(&later, &later),
+                None => comparison.only(Side::Copy, &later),
+            }
+            comparison.both(&marker, &marker);
+
+            assert_eq!(comparison.finish(0).differences, u64::from(!is_commit), "{value:?}");
+        }
     }
 
     #[test]

@@ -10,13 +10,13 @@ use millrace_metadata::config::list_items;
 use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action, link_state};
 use serde::Serialize;
 
-use self::compare::{Comparison, Outcome, Side};
+use self::compare::{COPY_LACKS, Comparison, Outcome, Side};
 use self::cursor::{Cursor, Target};
 use super::comparison::{self, LONG_WAIT};
 use super::options::{LINKED, TopicFilter};
 use super::requests::{alter, describe, describe_refreshed, patient_broker};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
-use crate::error::Error;
+use crate::error::{Error, check};
 use crate::output::{Cell, Columns, Page, Progress, Render, Row};
 
 /// Compare the copied records with the source's: offsets, timestamps, keys, values, headers and transactions.
@@ -177,7 +177,14 @@ pub async fn compare_topics(
     let mut all = Compared::default();
 
     for topic in topics {
-        client.metadata(Some(std::slice::from_ref(&topic.name))).await?;
+        let metadata = client.metadata(Some(std::slice::from_ref(&topic.name))).await?;
+        if let Err(error) =
+            metadata.topics.iter().try_for_each(|it| check(&format!("topic {}", topic.name), it.error_code, None))
+        {
+            all.errors.push(error);
+            continue;
+        }
+
         let is_compacted = policies.get(&topic.name).is_some_and(|policy| list_items(policy).contains(&"compact"));
         if !topic.has_all_partitions() {
             let what = format!("some partitions of {} have no leader", topic.name);
@@ -234,6 +241,11 @@ async fn verify(
 
     let end = copied_end.min(source.end);
     let mut outcome = compare(&mut source, &mut copy, end, is_compacted).await?;
+    if topic.is_promoted() && is_compacted && copy.end > copied_end {
+        for (_, what) in outcome.examples.iter_mut().filter(|(_, what)| *what == COPY_LACKS) {
+            *what = "the copy lacks the record, whose key may have been deleted after the promotion";
+        }
+    }
     if source_end < copied_end {
         outcome.add(source_end, "the source ends before the copy");
     }

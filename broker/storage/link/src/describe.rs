@@ -71,8 +71,9 @@ fn topic(
             let mut report = reports.partitions.lock().get(&led.key()).cloned().unwrap_or_default();
             let is_fetching =
                 link.state == LinkState::Active && copy.state == CopyState::Copying && report.error.is_none();
-            if !is_fetching && report.source.is_none() {
-                report.source = comparison.source_ends(topic.id, index).zip(comparison.compared_ms);
+            if !is_fetching && report.source.map(|(_, seen_ms)| seen_ms) < comparison.compared_ms {
+                let compared = comparison.source_ends(topic.id, index).zip(comparison.compared_ms);
+                report.source = report.source.into_iter().chain(compared).max_by_key(|(ends, _)| ends.high_watermark);
             }
             report.error.take_if(|_| copy.state != CopyState::Copying);
             let promoted_end_offset = copy.promoted_ends.get(index as usize).copied().unwrap_or(-1);

@@ -14,10 +14,12 @@ use crate::host::LinkHost;
 
 /// Followed by `<topic id>/<partition>`.
 const PREFIX: &str = "gaps/";
+/// The log start offsets, and the last stable offsets of compacted topics.
 pub(crate) const FIRST_STARTS: &str = "first-starts";
+pub(crate) const FIRST_ENDS: &str = "first-ends";
 
-/// By topic and partition: the source's log start offsets when the copy was created, without those that were 0.
-pub(crate) type FirstStarts = BTreeMap<String, BTreeMap<i32, i64>>;
+/// By topic and partition: the source's offsets when the copy was created, without those that were 0.
+pub(crate) type FirstOffsets = BTreeMap<String, BTreeMap<i32, i64>>;
 
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gaps {
@@ -25,6 +27,12 @@ pub(crate) struct Gaps {
     pub deleted: Option<Range<i64>>,
     /// Compaction may have removed a tombstone below this offset. Only a comparison of the keys can tell.
     pub unverified_end: Option<i64>,
+}
+
+impl Gaps {
+    pub fn doubt_keys(&mut self, end: i64) {
+        self.unverified_end = self.unverified_end.max(Some(end));
+    }
 }
 
 pub(crate) async fn update(
@@ -75,7 +83,7 @@ pub(crate) fn report(image: &Image, link: &Link, differences: &mut Differences) 
             records.note(&topic.name, format!("partition {index} skipped records between offsets {start} and {end}"));
         }
         if gaps.unverified_end.is_some() {
-            let what = "the source compacted records before they were copied, so deleted keys may still be here";
+            let what = "compaction may hide a difference from the source, such as a deleted key that is still here";
             let remedy =
                 "Compare the keys once the copy has caught up. Otherwise the promotion takes the time for that.";
             let command = format!("millrace link verify {}", link.name);

@@ -73,6 +73,7 @@ impl TopicPlanner<'_> {
         configs.extend(self.link.topic_configs.clone());
         self.add_min_isr(topic, config, &mut configs);
         self.add_tiering(name, config, &mut configs, findings);
+        configs.extend(self.lowered_local_retention(&configs));
 
         let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
         let configs = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
@@ -140,7 +141,32 @@ impl TopicPlanner<'_> {
                 changes.push(ConfigOp { key: (*key).to_owned(), op, value: value.cloned() });
             }
         }
+
+        let kept =
+            current.into_iter().flat_map(|config| config.iter()).filter(|(key, _)| !followed.contains(&key.as_str()));
+        let lowered = self.lowered_local_retention(kept.chain(&wanted));
+        changes.extend(lowered.into_iter().map(|(key, value)| ConfigOp {
+            key,
+            op: ConfigOpKind::Set,
+            value: Some(value),
+        }));
         changes
+    }
+
+    /// The local retention is this cluster's own, but must not exceed the retention that follows the source.
+    fn lowered_local_retention<'c>(
+        &self,
+        configs: impl IntoIterator<Item = (&'c String, &'c String)>,
+    ) -> Vec<(String, String)> {
+        let config = TopicConfig::resolve(configs, &self.host.topic_defaults);
+        let total = config.retention();
+        let local = config.remote.local_retention;
+
+        let limits = [("local.retention.ms", local.ms, total.ms), ("local.retention.bytes", local.bytes, total.bytes)];
+        let excessive = limits
+            .into_iter()
+            .filter(|(_, local, total)| config.remote.is_enabled && *total >= 0 && (local > total || *local == -1));
+        excessive.map(|(key, _, total)| (key.to_owned(), total.to_string())).collect()
     }
 
     /// A default of the source becomes an override where this cluster has another one. Otherwise a shorter default

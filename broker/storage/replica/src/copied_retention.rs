@@ -7,6 +7,10 @@ use millrace_metadata::config::Retention;
 
 use crate::partition::Partition;
 
+/// Kafka's defaults.
+const SEGMENT_MS: i64 = 7 * 24 * 3_600_000;
+const SEGMENT_BYTES: i32 = 1 << 30;
+
 impl Partition {
     /// Whether the record at `offset` has come from a link.
     pub fn is_copied(&self, offset: i64) -> bool {
@@ -17,17 +21,22 @@ impl Partition {
     }
 
     /// The limits of the copied records, if the partition's own limits keep `kept_bytes`.
-    pub fn copied_retention(&self, kept_bytes: u64) -> Retention {
+    ///
+    /// The first applies if it deletes them all, because the last segment has the topic's present settings. Otherwise the
+    /// second applies, because an earlier segment can date from before those were lowered.
+    pub fn copied_retentions(&self, kept_bytes: u64) -> [Retention; 2] {
         let retention = self.retention();
         // Kafka also deletes its active segment once all records have expired.
         if kept_bytes == 0 {
-            return retention;
+            return [retention; 2];
         }
 
         let config = self.log().config();
-        Retention {
-            ms: if retention.ms < 0 { retention.ms } else { retention.ms.saturating_add(config.segment_ms) },
-            bytes: i64::from(config.segment_bytes).saturating_add_unsigned(kept_bytes),
-        }
+        let last = (config.segment_ms, config.segment_bytes);
+        let earlier = (config.segment_ms.max(SEGMENT_MS), config.segment_bytes.max(SEGMENT_BYTES));
+        [last, earlier].map(|(ms, bytes)| Retention {
+            ms: if retention.ms < 0 { retention.ms } else { retention.ms.saturating_add(ms) },
+            bytes: i64::from(bytes).saturating_add_unsigned(kept_bytes),
+        })
     }
 }

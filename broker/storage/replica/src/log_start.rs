@@ -161,7 +161,12 @@ impl Partition {
         let mut new_start = self.log().retained_from(from..self.high_watermark(), retention, now_ms)?;
         if new_start > self.log_start_offset() && self.is_copied(self.log_start_offset()) {
             let kept_bytes = self.log().bytes_between(new_start, self.log_end_offset())?;
-            new_start = self.log().retained_from(from..new_start, self.copied_retention(kept_bytes), now_ms)?;
+            for retention in self.copied_retentions(kept_bytes) {
+                new_start = self.log().retained_from(from..new_start, retention, now_ms)?;
+                if !self.is_copied(new_start) {
+                    break;
+                }
+            }
             // Only a scan of the bucket can tell how much of it must stay.
             if new_start == from && kept_bytes > 0 {
                 return Ok(false);

@@ -97,8 +97,13 @@ pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Res
     let mut scan = Scan::new(head.start, bytes, retention, now_ms);
     let mut scanned = scan.run(objects, Cursor::new(&root.entries)).await;
     if is_copied && scan.new_start > head.start {
-        scan = Scan::new(head.start, bytes, partition.copied_retention(scan.kept_bytes), now_ms);
-        scanned = scanned.and(scan.run(objects, Cursor::new(&root.entries)).await);
+        for retention in partition.copied_retentions(scan.kept_bytes) {
+            scan = Scan::new(head.start, bytes, retention, now_ms);
+            scanned = scanned.and(scan.run(objects, Cursor::new(&root.entries)).await);
+            if scan.new_start == head.start || !partition.is_copied(scan.new_start) {
+                break;
+            }
+        }
     }
     // The settings may have changed while the bucket was slow.
     if scan.new_start > head.start && partition.is_leader() && partition.retention() == retention {

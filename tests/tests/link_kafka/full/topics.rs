@@ -1,16 +1,18 @@
 //! Topics that appear, grow, change their settings or are recreated while the link runs.
 
 use anyhow::{Context, Result};
+use millrace_tests::harness::Dir;
 
 use super::admin::{alter_setting, grow_topic, settings};
 use crate::link_kafka::TIMEOUT;
-use crate::link_kafka::clusters::{Clusters, Release};
+use crate::link_kafka::clusters::{Clusters, Release, copy_dir};
 use crate::link_kafka::link::{command, printed};
 use crate::link_kafka::reader::{Isolation, numbers, read};
 use crate::link_kafka::writer::Writer;
 
 on_releases!(topics_partitions_and_settings_follow: v4_3 = V4_3, v3_9 = V3_9, v2_8 = V2_8);
 on_releases!(a_recreated_topic_fails_and_keeps_its_copy: v4_3 = V4_3, v3_9 = V3_9, v2_8 = V2_8);
+on_releases!(a_restored_source_that_uses_an_epoch_again_fails_the_copy: v4_3 = V4_3);
 
 fn wait_for_settings(clusters: &mut Clusters, topic: &str, expected: &[(&str, Option<&str>)]) -> Result<()> {
     let waited = clusters.millrace.wait("the topic's settings", TIMEOUT, |millrace| {
@@ -91,5 +93,32 @@ fn a_recreated_topic_fails_and_keeps_its_copy(release: Release) -> Result<()> {
 
     Writer::idempotent(&clusters.kafka)?.write("kept", 0, 0..5)?;
     assert_eq!(numbers(&clusters.wait_for_copy("kept")?), [0, 1, 2, 3, 4]);
+    Ok(())
+}
+
+fn a_restored_source_that_uses_an_epoch_again_fails_the_copy(release: Release) -> Result<()> {
+    let single = [("batch.num.messages", "1")];
+    let mut clusters = Clusters::start(release, 1)?;
+    clusters.kafka.create_topic("orders", 1, 1, &[])?;
+    Writer::with(&clusters.kafka, &single)?.write("orders", 0, 0..3)?;
+
+    let saved = Dir::temp()?;
+    let data = clusters.kafka.spec(1).data_dir();
+    clusters.kafka.stop(1)?;
+    copy_dir(&data, saved.path())?;
+    clusters.kafka.start_node(1)?;
+    Writer::with(&clusters.kafka, &single)?.write("orders", 0, 3..6)?;
+    let link = clusters.link(&[])?;
+    clusters.wait_for_copy("orders")?;
+
+    clusters.millrace.pause(1)?;
+    clusters.kafka.stop(1)?;
+    copy_dir(saved.path(), &data)?;
+    clusters.kafka.start_node(1)?;
+    Writer::with(&clusters.kafka, &single)?.write("orders", 0, 100..105)?;
+    clusters.millrace.resume(1)?;
+
+    let failed = link.wait_for_topic("orders", "failed")?;
+    assert!(failed["error"].to_string().contains("the source was truncated"), "{failed}");
     Ok(())
 }

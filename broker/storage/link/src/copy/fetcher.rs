@@ -90,12 +90,15 @@ impl Fetcher {
             };
 
             self.session = Session::default();
+            for assigned in self.assignment.iter() {
+                assigned.slot.on_session_loss();
+            }
             if !matches!(error.code(), Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)) {
                 if !std::mem::replace(&mut is_failing, true) {
                     tracing::warn!(link = self.cx.link.name, %error, "failed to fetch from the source; retrying");
                 }
                 for assigned in self.assignment.iter() {
-                    assigned.slot.on_connection_error(&error);
+                    assigned.slot.report_error(&format!("the source: {error}"));
                 }
                 self.stale.notify_one();
             }
@@ -126,6 +129,10 @@ impl Fetcher {
         for Assigned { slot, source } in assignment.iter() {
             if let Some(Need::Tail(offset)) = slot.need() {
                 slot.read_tail(offset).await;
+            }
+            if slot.has_unproven_tail() && !gaps::record_unproven_tail(&self.cx, slot).await {
+                wanted.push((source, None));
+                continue;
             }
             wanted.push((source, if let Some(Need::Fetch(position)) = slot.need() { Some(position) } else { None }));
         }

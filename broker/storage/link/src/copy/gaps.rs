@@ -7,7 +7,7 @@ use super::tombstones::Allowance;
 use crate::context::Context;
 use crate::documents;
 use crate::error::LinkError;
-use crate::gaps::{self, FirstStarts};
+use crate::gaps::{self, FIRST_ENDS, FirstOffsets};
 use crate::source::configs;
 
 /// Records the offsets below `source_start` that the source had while the copy existed, and that the copy lacks.
@@ -15,7 +15,7 @@ pub(super) async fn record_deletion(
     cx: &Context,
     slot: &Slot,
     source_start: i64,
-    first_starts: &FirstStarts,
+    first_starts: &FirstOffsets,
 ) -> Result<(), LinkError> {
     let topic = slot.partition.topic();
     let partition = slot.partition.index();
@@ -41,14 +41,34 @@ pub(super) async fn allow_compaction(cx: &Context, slot: &Slot) -> Result<(), Li
     let is_recorded = documents::are_enabled(&cx.host.image());
 
     let mut retention_ms = None;
-    if !is_recorded || !(slot.is_first_copy() || cx.settings.compares_keys(topic)) {
+    if !is_recorded || !(is_first_copy(cx, slot)? || cx.settings.compares_keys(topic)) {
         let (client, _) = cx.source.metadata(Some(&[])).await?;
         let (mut configs, _) = configs::describe(&client, ResourceKind::Topic, &[topic]).await?;
         let config = configs.remove(&**topic).and_then(Result::ok);
         retention_ms = Some(config.map_or(i64::MAX, |config| config.resolve().delete_retention_ms));
     }
 
-    gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.unverified_end = Some(end)).await?;
+    gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.doubt_keys(end)).await?;
     slot.allow_compaction(Allowance { end, retention_ms });
     Ok(())
+}
+
+/// Also after a restart, a leader change or a change of the link.
+fn is_first_copy(cx: &Context, slot: &Slot) -> Result<bool, LinkError> {
+    let ends: FirstOffsets = documents::read(&cx.host.image(), &cx.link, FIRST_ENDS)?;
+    let end = ends.get(&**slot.partition.topic()).and_then(|ends| ends.get(&slot.partition.index()));
+
+    Ok(slot.is_first_copy() || end.is_some_and(|end| slot.partition.log_end_offset() < *end))
+}
+
+/// Records that only the keys can show whether the source continues the copy. Returns whether the copy may continue.
+pub(super) async fn record_unproven_tail(cx: &Context, slot: &Slot) -> bool {
+    let end = slot.partition.log_end_offset();
+    let stored = gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.doubt_keys(end)).await;
+
+    match &stored {
+        Ok(()) => slot.accept_unproven_tail(),
+        Err(error) => slot.report_error(error),
+    }
+    stored.is_ok()
 }

@@ -101,6 +101,14 @@ impl Slot {
         self.state.lock().copier.source().map(|source| source.last_stable)
     }
 
+    pub fn has_unproven_tail(&self) -> bool {
+        self.state.lock().copier.has_unproven_tail()
+    }
+
+    pub fn accept_unproven_tail(&self) {
+        self.state.lock().copier.accept_unproven_tail();
+    }
+
     pub fn is_first_copy(&self) -> bool {
         self.state.lock().tombstones.is_first_copy()
     }
@@ -222,9 +230,9 @@ impl Slot {
         self.report_code(code);
     }
 
-    pub fn on_connection_error(&self, error: &millrace_client::Error) {
+    /// The source's broker may have restarted.
+    pub fn on_session_loss(&self) {
         self.state.lock().copier.on_source_change();
-        self.report_error(&format!("the source: {error}"));
     }
 
     fn delay(&self) {

@@ -86,7 +86,14 @@ impl Coordinator {
             match self.rounds.run(cx, &mut goals, &mut comparison).await {
                 Ok(decided) => command = decided,
                 // The source may have been shut down for good.
-                Err(_) if cx.link.state == LinkState::Promoted => {}
+                Err(error) if cx.link.state == LinkState::Promoted => {
+                    let what = format!("later records and commits at the source are unknown: {error}");
+                    comparison.differences.of(Kind::Source).warning(
+                        "",
+                        what,
+                        "If the source is shut down, delete the link.",
+                    );
+                }
                 Err(error) => report_failure(&mut comparison, &error),
             }
         }

@@ -58,6 +58,7 @@ impl Standstills {
         }
 
         find_later_writes(pass, comparison, &mut findings);
+        find_missing_partitions(pass, &mut findings);
         findings
     }
 }
@@ -103,9 +104,13 @@ fn explain(
 fn find_later_writes(pass: Pass<'_>, comparison: &Comparison, findings: &mut Findings) {
     for (topic, copy) in pass.image.copies(pass.cx.link.id).filter(|(_, copy)| !copy.is_read_only()) {
         if pass.snapshot.source_of(topic).is_none() {
-            if pass.snapshot.named(&topic.name).is_some() {
+            if pass.snapshot.named(&topic.name).is_some() && pass.cx.settings.selects_topic(&topic.name) {
                 let what = "the source has created the topic again, and its records are not copied";
-                findings.problem(&topic.name, what, "Move its producers to this cluster, and delete it at the source.");
+                findings.problem(
+                    &topic.name,
+                    what,
+                    "Move its producers to this cluster, and delete it at the source or exclude it.",
+                );
             }
             continue;
         }
@@ -117,6 +122,23 @@ fn find_later_writes(pass: Pass<'_>, comparison: &Comparison, findings: &mut Fin
                 "the source has records that were not copied before the promotion",
                 "Move its remaining producers to this cluster, and copy those records yourself. `millrace link verify` shows their offsets.",
             );
+        }
+    }
+}
+
+fn find_missing_partitions(pass: Pass<'_>, findings: &mut Findings) {
+    for topic in pass.copies() {
+        let promoted = topic.copy.as_ref().filter(|copy| !copy.is_read_only());
+        let copied = promoted.map_or(topic.partitions.len(), |copy| copy.promoted_ends.len());
+
+        for (index, ends) in pass.snapshot.ends.of_topic(&topic.name) {
+            if index as usize >= copied && ends.log_start < ends.high_watermark {
+                let what = format!(
+                    "partition {index} is not copied, and has offsets {} to {} at the source",
+                    ends.log_start, ends.high_watermark
+                );
+                findings.problem(&topic.name, what, "Only a topic that is still being copied gets new partitions.");
+            }
         }
     }
 }

@@ -4,15 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt, stream};
 use millrace_client::name_of;
-use millrace_metadata::link::{CopyState, LinkCommand};
+use millrace_metadata::config::TopicConfig;
+use millrace_metadata::link::{CopyState, LinkCommand, LinkState};
 use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_replica::copy::SourceEnds;
 use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
+use super::pass::is_followed;
 use super::{acls, missing};
 use crate::context::{Context, copy_ref};
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::gaps::{FIRST_STARTS, FirstStarts};
+use crate::gaps::{self, FIRST_ENDS, FIRST_STARTS, FirstOffsets};
 use crate::source::configs::SourceConfig;
 use crate::source::snapshot::Snapshot;
 use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner, config_of};
@@ -23,7 +26,7 @@ const CONCURRENT_COMMANDS: usize = 64;
 
 /// Fails if a topic may be missing for a reason that another round can overcome.
 pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, has_acls: bool) -> Result<Findings, LinkError> {
-    let mut findings = Findings::default();
+    let mut findings = find_uncopied(cx, snapshot);
     if snapshot.metadata.topics.is_empty() {
         findings.warning("", "the source shows no topic that the link selects", NO_TOPIC_REMEDY);
     }
@@ -42,19 +45,20 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, has_acls: bool) ->
     for topic in snapshot.metadata.topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let name = name_of(topic);
         if exposed.contains(name) {
-            let what = "not copied yet, because a copied ACL opens it, and the source's denials are not here";
+            let what = "not copied yet, because the source's ACLs that protect it are not here";
             findings.problem(
                 name,
                 what,
-                "Add --acls to the link, and allow its user Describe on the source's cluster.",
+                "Add --acls to the link, and allow its user Describe on the source's cluster. Or add them here.",
             );
         } else if let Err(error) = &stored
             && image.topic(name).is_none()
         {
             findings.problem(name, format!("not copied yet: {error}"), "The link retries by itself.");
         } else if let Some(config) = config_of(&snapshot.configs, name, &mut findings) {
-            commands
-                .extend(decide(cx, &planner, topic, config, &mut findings).map(|command| submit(cx, name, command)));
+            doubt_compacted_records(cx, &planner, name, config).await?;
+            let decided = decide(cx, &planner, topic, config, &mut findings);
+            commands.extend(decided.into_iter().map(|command| submit(cx, name, command)));
         }
     }
 
@@ -76,7 +80,7 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, has_acls: bool) ->
     Ok(findings)
 }
 
-/// Stores where the topics come from and where their logs start, before their copies are created.
+/// Stores where the topics come from and where their logs start and end, before their copies are created.
 async fn store_sources(cx: &Context, image: &Image, snapshot: &Snapshot) -> Result<(), LinkError> {
     missing::record(cx, image, snapshot).await?;
 
@@ -84,18 +88,57 @@ async fn store_sources(cx: &Context, image: &Image, snapshot: &Snapshot) -> Resu
     let outdated = missing.map(|(topic, _)| topic.name.to_string()).collect();
     snapshot.origins.store(&*cx.host, &cx.link, origins::TOPICS, outdated).await?;
 
-    documents::update(&*cx.host, &cx.link, FIRST_STARTS, |stored: &mut FirstStarts| {
+    store_first_offsets(cx, image, snapshot, FIRST_STARTS, |_, ends| ends.log_start).await?;
+    store_first_offsets(cx, image, snapshot, FIRST_ENDS, |name, ends| {
+        let config = snapshot.configs.get(name).and_then(|config| config.as_ref().ok());
+        if config.is_some_and(|config| config.resolve().cleanup_policy.compact) { ends.last_stable } else { 0 }
+    })
+    .await
+}
+
+async fn store_first_offsets(
+    cx: &Context,
+    image: &Image,
+    snapshot: &Snapshot,
+    document: &str,
+    offset: impl Fn(&str, SourceEnds) -> i64,
+) -> Result<(), LinkError> {
+    documents::update(&*cx.host, &cx.link, document, |stored: &mut FirstOffsets| {
         stored.retain(|name, _| image.topic(name).is_some_and(|topic| topic.is_read_only()));
 
-        for name in snapshot.metadata.topics.iter().map(name_of) {
-            let starts = snapshot.ends.of_topic(name).map(|(index, ends)| (index, ends.log_start));
-            let starts: BTreeMap<i32, i64> = starts.filter(|(_, start)| *start > 0).collect();
-            if !starts.is_empty() && image.topic(name).is_none() && !was_deleted(cx, image, name) {
-                stored.insert(name.to_owned(), starts);
+        let selected = snapshot.metadata.topics.iter().map(name_of);
+        for name in selected.filter(|name| image.topic(name).is_none() && !was_deleted(cx, image, name)) {
+            let offsets = snapshot.ends.of_topic(name).map(|(index, ends)| (index, offset(name, ends)));
+            let offsets: BTreeMap<i32, i64> = offsets.filter(|(_, offset)| *offset > 0).collect();
+            if !offsets.is_empty() {
+                stored.insert(name.to_owned(), offsets);
             }
         }
     })
     .await
+}
+
+/// The copy's cleaner may have removed records that the source keeps for good once it no longer compacts the topic.
+async fn doubt_compacted_records(
+    cx: &Context,
+    planner: &TopicPlanner<'_>,
+    name: &str,
+    source: &SourceConfig,
+) -> Result<(), LinkError> {
+    let Some(topic) = planner.image.topic(name).filter(|topic| is_followed(topic)) else { return Ok(()) };
+    let is_own = topic.copy.as_ref().is_some_and(|copy| copy.link == cx.link.id);
+    let here = TopicConfig::resolve(
+        planner.image.topic_config(name).into_iter().flat_map(|config| config.iter()),
+        &planner.host.topic_defaults,
+    );
+
+    let ends_compaction = here.cleanup_policy.compact && !source.resolve().cleanup_policy.compact;
+    if is_own && ends_compaction && cx.settings.followed_configs().contains(&"cleanup.policy") {
+        for index in (0..).take(topic.partitions.len()) {
+            gaps::update(&*cx.host, &cx.link, (topic.id, index), |gaps| gaps.doubt_keys(0)).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Their leaders report them as problems.
@@ -109,7 +152,7 @@ fn note_stopped_copies(cx: &Context, image: &Image, snapshot: &Snapshot, finding
     }
 }
 
-/// For a promoted link, which creates no more copies.
+/// The selected topics for which the link creates no copy: any after its promotion, and those that were deleted here.
 pub(super) fn find_uncopied(cx: &Context, snapshot: &Snapshot) -> Findings {
     let image = cx.host.image();
     let mut findings = Findings::default();
@@ -118,9 +161,14 @@ pub(super) fn find_uncopied(cx: &Context, snapshot: &Snapshot) -> Findings {
         let name = name_of(source);
         // Another link may have copied it since.
         let copy = image.topic(name).and_then(|topic| topic.copy.as_ref());
-        let is_copied = copy.is_some_and(|copy| copy.link == cx.link.id || copy.source_id == source::topic_id(source));
+        if copy.is_some_and(|copy| copy.link == cx.link.id || copy.source_id == source::topic_id(source)) {
+            continue;
+        }
 
-        if !is_copied && !was_deleted(cx, &image, name) {
+        if was_deleted(cx, &image, name) {
+            let what = "the source has this topic, but it is not copied, because it was promoted and then deleted here";
+            findings.warning(name, what, "Copy it with another link, or exclude it.");
+        } else if cx.link.state == LinkState::Promoted {
             let what = "the source has this topic, but it was not copied before the promotion";
             findings.problem(name, what, "Move its producers to this cluster, and copy it with another link.");
         }
@@ -142,7 +190,7 @@ fn decide(
     topic: &MetadataResponseTopic,
     config: &SourceConfig,
     findings: &mut Findings,
-) -> Option<LinkCommand> {
+) -> Vec<LinkCommand> {
     let name = name_of(topic);
     let tombstone_retention_ms = config.resolve().delete_retention_ms;
     let local = planner.image.topic(name);
@@ -150,29 +198,37 @@ fn decide(
 
     let Some((local, copy)) = local.zip(copy) else {
         if was_deleted(cx, planner.image, name) {
-            return None;
+            return Vec::new();
         }
 
-        let new = planner.new_topic(topic, config, findings)?;
+        let Some(new) = planner.new_topic(topic, config, findings) else { return Vec::new() };
         let source_id = source::topic_id(topic);
-        return Some(LinkCommand::AddCopy { version: cx.link.version, topic: new, source_id, tombstone_retention_ms });
+        return vec![LinkCommand::AddCopy { version: cx.link.version, topic: new, source_id, tombstone_retention_ms }];
     };
 
     // The leaders fail the copy of a recreated topic.
     if !matches!(copy.state, CopyState::Copying | CopyState::Promoting) || source::is_recreated(topic, copy) {
-        return None;
+        return Vec::new();
     }
 
     // A higher value does not bring back the tombstones that the source has removed.
     let tombstone_retention_ms = tombstone_retention_ms.min(copy.tombstone_retention_ms);
     let configs = planner.changes(name, config, findings);
-    let is_changed = !configs.is_empty()
-        || topic.partitions.len() > local.partitions.len()
-        || tombstone_retention_ms != copy.tombstone_retention_ms;
     let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+    let reference = copy_ref(local, copy);
 
-    if !is_changed {
-        return None;
+    // A setting that this cluster refuses must not keep a new partition from being copied.
+    let mut commands = Vec::new();
+    if topic.partitions.len() > local.partitions.len() || tombstone_retention_ms != copy.tombstone_retention_ms {
+        commands.push(LinkCommand::UpdateCopy {
+            copy: reference,
+            partitions,
+            configs: Vec::new(),
+            tombstone_retention_ms,
+        });
     }
-    Some(LinkCommand::UpdateCopy { copy: copy_ref(local, copy), partitions, configs, tombstone_retention_ms })
+    if !configs.is_empty() {
+        commands.push(LinkCommand::UpdateCopy { copy: reference, partitions: 0, configs, tombstone_retention_ms });
+    }
+    commands
 }

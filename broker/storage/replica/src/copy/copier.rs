@@ -93,6 +93,7 @@ pub struct Copier {
     /// The offsets of an earlier response, until this log has reached its high watermark.
     unverified: Option<SourceEnds>,
     missing_marker: Option<i64>,
+    has_unproven_tail: bool,
 }
 
 impl Copier {
@@ -108,6 +109,7 @@ impl Copier {
             caught_up_ms: i64::MIN,
             unverified: None,
             missing_marker: None,
+            has_unproven_tail: false,
         }
     }
 
@@ -122,6 +124,16 @@ impl Copier {
     /// high watermark of a new leader and still to come.
     pub fn missing_marker(&self) -> Option<i64> {
         self.missing_marker
+    }
+
+    /// Whether compaction has left nothing of the last batch to compare, so that the source may have another history.
+    pub fn has_unproven_tail(&self) -> bool {
+        self.has_unproven_tail
+    }
+
+    /// Call it once the need for a comparison of the whole log is stored.
+    pub fn accept_unproven_tail(&mut self) {
+        self.has_unproven_tail = false;
     }
 
     /// Whether the source is known to continue this log.
@@ -146,10 +158,8 @@ impl Copier {
     pub fn on_source_change(&mut self) {
         self.unverified = None;
 
-        // The source checks a known epoch itself. Two leaders can have different log start offsets.
-        if !self.is_copying() || self.last_source_epoch == NO_LEADER_EPOCH {
-            self.step = Step::Locate { rejected: None };
-        }
+        // A known epoch proves nothing, because a Kafka that is restored from a snapshot uses it again.
+        self.step = Step::Locate { rejected: None };
     }
 
     pub fn on_start(&mut self, source_start: i64) -> Result<(), CopyFailure> {
@@ -203,8 +213,12 @@ impl Copier {
 
         match &self.step {
             Step::Compare(tail) => match tail::compare(tail, records, position.offset + 1)? {
-                Some(epoch) => {
-                    self.last_source_epoch = epoch;
+                Some(found) => {
+                    // The source checks a known epoch itself.
+                    if self.last_source_epoch == NO_LEADER_EPOCH {
+                        self.last_source_epoch = found.epoch;
+                    }
+                    self.has_unproven_tail |= !found.is_proven;
                     self.step = Step::Copy;
                 }
                 None => self.step = Step::Probe(tail.clone()),

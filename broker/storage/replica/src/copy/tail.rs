@@ -9,9 +9,23 @@ use millrace_records::{Batch, Batches, DecodeError, OwnedRecord, decompression_l
 
 use super::failure::{CopyError, CopyFailure};
 
-/// Returns the source's leader epoch of that batch, or −1 if compaction has removed it. `None` if `records` has no
-/// whole batch.
-pub(super) fn compare(tail: &Bytes, mut records: BytesMut, end: i64) -> Result<Option<i32>, CopyError> {
+/// The source does not contradict the copy's last batch.
+pub(super) struct Match {
+    /// The source's leader epoch of that batch, or −1 if compaction has removed it.
+    pub epoch: i32,
+    /// False if compaction has left nothing to compare.
+    pub is_proven: bool,
+}
+
+#[derive(PartialEq, Eq)]
+enum Similarity {
+    Same,
+    Different,
+    Unknown,
+}
+
+/// `None` if `records` has no whole batch.
+pub(super) fn compare(tail: &Bytes, mut records: BytesMut, end: i64) -> Result<Option<Match>, CopyError> {
     let offset = end - 1;
 
     // Later messages of an old format must not join the first one's batch.
@@ -20,19 +34,19 @@ pub(super) fn compare(tail: &Bytes, mut records: BytesMut, end: i64) -> Result<O
     let records = legacy::up_convert(records).map_err(|error| CopyError::invalid(offset, error))?;
     let Some(source) = first_batch(records.freeze(), offset)? else { return Ok(None) };
     if source.view().base_offset() >= end {
-        return Ok(Some(NO_LEADER_EPOCH));
+        return Ok(Some(Match { epoch: NO_LEADER_EPOCH, is_proven: false }));
     }
 
     let copy = first_batch(tail.clone(), offset)?;
-    let is_same = match copy {
-        Some(copy) => is_same(&copy, &source),
-        None => Ok(true),
+    let similarity = match copy {
+        Some(copy) => similarity(&copy, &source).map_err(|error| CopyError::invalid(offset, error))?,
+        None => Similarity::Unknown,
     };
-    if source.view().last_offset() >= end || !is_same.map_err(|error| CopyError::invalid(offset, error))? {
+    if source.view().last_offset() >= end || similarity == Similarity::Different {
         return Err(CopyFailure::Diverged { offset }.into());
     }
 
-    Ok(Some(source.view().leader_epoch()))
+    Ok(Some(Match { epoch: source.view().leader_epoch(), is_proven: similarity == Similarity::Same }))
 }
 
 fn first_batch(bytes: Bytes, offset: i64) -> Result<Option<Batch>, CopyError> {
@@ -40,13 +54,13 @@ fn first_batch(bytes: Bytes, offset: i64) -> Result<Option<Batch>, CopyError> {
 }
 
 /// Either cleaner may have removed records, so only those that both batches have count.
-fn is_same(copy: &Batch, source: &Batch) -> Result<bool, DecodeError> {
+fn similarity(copy: &Batch, source: &Batch) -> Result<Similarity, DecodeError> {
     let ours = copy.view().header();
     let theirs = source.view().header();
 
     // An empty batch without a producer may be one that a leader of the copy wrote.
     if ours.count == 0 && ours.producer_id < 0 {
-        return Ok(true);
+        return Ok(Similarity::Unknown);
     }
 
     let shift = if theirs.producer_id >= 0 { PRODUCER_ID_SHIFT } else { 0 };
@@ -55,11 +69,19 @@ fn is_same(copy: &Batch, source: &Batch) -> Result<bool, DecodeError> {
         && theirs.base_sequence == ours.base_sequence
         && source.view().is_control() == copy.view().is_control();
     if !is_same_writer {
-        return Ok(false);
+        return Ok(Similarity::Different);
     }
 
     let copied: BTreeMap<i64, OwnedRecord> = decode(copy)?.into_iter().map(|record| (record.offset, record)).collect();
-    Ok(decode(source)?.iter().all(|record| copied.get(&record.offset).is_none_or(|copied| copied == record)))
+    let mut similarity = if ours.producer_id >= 0 { Similarity::Same } else { Similarity::Unknown };
+    for record in decode(source)? {
+        match copied.get(&record.offset) {
+            Some(copied) if *copied == record => similarity = Similarity::Same,
+            Some(_) => return Ok(Similarity::Different),
+            None => {}
+        }
+    }
+    Ok(similarity)
 }
 
 /// A batch that expands beyond the limit is compared by its header alone.
