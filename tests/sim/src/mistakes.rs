@@ -189,6 +189,12 @@ fn an_offset_that_arrives_before_its_results_is_detected() {
 }
 
 #[test]
+fn a_trial_run_that_decides_where_a_group_continues_is_detected() {
+    let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteAsPlanned) };
+    assert_rule_breaks(LINK_SEEDS, Mutation::KeepsTrialRuns, ledger::GROUP_MOVES, &[promotion]);
+}
+
+#[test]
 fn a_grant_without_its_denial_is_detected() {
     assert_rule_breaks(LINK_SEEDS, Mutation::DropsLiteralDenials, ledger::acls::WHOLE_RULES, &[]);
 }

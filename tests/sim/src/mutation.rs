@@ -100,6 +100,8 @@ pub enum Mutation {
     PromotesOpenTransactions,
     /// A link copies a group's offset without waiting for the records of other partitions.
     CopiesOffsetsEarly,
+    /// A link keeps the commit of a trial run although the group has moved at the source.
+    KeepsTrialRuns,
     /// A link copies grants without the literal denials that limit them.
     DropsLiteralDenials,
     /// A leader acknowledges DeleteRecords at once, and the controller does not store it.

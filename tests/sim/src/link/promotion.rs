@@ -33,6 +33,11 @@ pub async fn copy_offsets_and_promote(cx: Rc<Context>) {
 
         let image = task.cx.image();
         let in_state = |state| Vec::from_iter(Copied::all(&image).into_iter().filter(|of| of.copy.state == state));
+        // As after a change of the link. Only the group coordinator then knows what was copied last.
+        if task.cx.now_ms.get() % 2 == 0 {
+            task.source_offset = None;
+        }
+
         task.finish_forced(&image, &in_state(CopyState::Forcing)).await;
         task.finish_planned(&image, &in_state(CopyState::Promoting)).await;
         task.copy_offset(&image, &in_state(CopyState::Copying)).await;
@@ -130,11 +135,18 @@ impl Promoter {
             return Some(());
         }
 
+        let here = OffsetRequest::fetch(GROUP, &copied.topic.name, copied.topic.id);
+        if self.cx.mutation == Some(Mutation::KeepsTrialRuns)
+            && self.ask_coordinator(image, here.clone()).await? > high_watermark
+        {
+            return Some(());
+        }
+
         self.committed = None;
         let commit = OffsetRequest {
             commit: Some(capped),
             leader_epoch: if has_moved { MOVED_OFFSET_EPOCH } else { COPIED_OFFSET_EPOCH },
-            ..OffsetRequest::fetch(GROUP, &copied.topic.name, copied.topic.id)
+            ..here
         };
         self.ask_coordinator(image, commit).await?;
 

@@ -29,6 +29,8 @@ pub enum LinkCount {
     LocalRecords,
     /// Fetches of the group's offset after a planned promotion that had to return the source's.
     MovedGroups,
+    /// Those of them for which the link had to replace the commit of a trial run.
+    ReplacedTrials,
     /// Commits of the link that had to follow the records of another topic.
     OrderedOffsets,
     /// Changes of the ACLs, by copy: those compared with the source's, and those that had to spare the copy.
@@ -50,7 +52,8 @@ pub const COMMON: [LinkCount; 8] = [
     LinkCount::Converged,
 ];
 
-pub const RARE: [LinkCount; 13] = [
+pub const RARE: [LinkCount; 14] = [
+    LinkCount::ReplacedTrials,
     LinkCount::KeptRules,
     LinkCount::CompactedOffsets,
     LinkCount::ForcedPromotions,

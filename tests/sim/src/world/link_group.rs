@@ -1,4 +1,5 @@
 //! A group that commits offsets of the link's source, sometimes rewinds, and moves to the copy after its promotion.
+//! Trial runs commit on the copy before that.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +23,16 @@ const TIMEOUT_US: u64 = 700_000;
 const COPY: &str = COPIES[0].0;
 /// Its partition 0 stands for the group's results.
 const RESULTS: &str = COPIES[1].0;
+/// Above any offset of the source.
+const TRIAL_OFFSET: i64 = 1 << 40;
 
 /// What is certain about the group's offset at the source.
 #[derive(Default)]
 pub struct SourceOffset {
     /// The client's call in flight.
     call: Option<CallId>,
+    /// Whether the copy was promoted when that call began.
+    is_after_promotion: bool,
     /// The last commit that reached a coordinator.
     last_served: Option<CallId>,
     /// The topic and offset of that commit, once it is acknowledged.
@@ -36,10 +41,17 @@ pub struct SourceOffset {
     promoted: Option<i64>,
     /// By offset, as of its first commit: the copy of the results, and the committed end of its source.
     results: BTreeMap<i64, Option<(TopicId, usize)>>,
+    /// The copy that is known to have a copied offset.
+    copied: Option<TopicId>,
+    /// The highest offset of the source when a trial run last committed. A higher one must replace that commit.
+    before_trial: Option<i64>,
 }
 
 impl SourceOffset {
     pub fn on_request(&mut self, call: CallId, request: &OffsetRequest) {
+        if request.commit == Some(TRIAL_OFFSET) {
+            self.before_trial = self.results.keys().next_back().copied();
+        }
         if request.topic == SHARED && request.commit.is_some() {
             self.last_served = Some(call);
             self.acknowledged = None;
@@ -77,6 +89,7 @@ impl World {
             return self.after(MAX_PAUSE_US, Event::Client(at));
         };
 
+        self.source_offset.is_after_promotion = image.topic(COPY).is_some_and(|copy| !copy.is_read_only());
         self.clients[at].work = Work::LinkGroup(Some(request.clone()));
         let route = (Addr::Client(at), Addr::Node(broker));
         self.source_offset.call = Some(self.call(route, Request::Group(request), Purpose::Client, TIMEOUT_US));
@@ -88,6 +101,11 @@ impl World {
         }
         if self.are_writers_stopped() {
             return None;
+        }
+
+        if let Some(copy) = image.topic_id(COPY).filter(|_| self.rng.random_ratio(1, 4)) {
+            let commit = (self.source_offset.copied == Some(copy)).then_some(TRIAL_OFFSET);
+            return Some(OffsetRequest { commit, ..OffsetRequest::fetch(GROUP, COPY, copy) });
         }
 
         let source = image.topic_id(SHARED)?;
@@ -110,12 +128,14 @@ impl World {
         self.after(pause_us, Event::Client(at));
 
         let Some(Response::Group { lost: false, result: Ok(offset) }) = response else { return Ok(()) };
-        if request.commit.is_none() {
+        if self.source_offset.is_after_promotion {
             return self.check_copied_offset(request.topic_id, offset);
         }
 
         let known = &mut self.source_offset;
-        if known.last_served == known.call {
+        if request.commit.is_none() && offset > 0 {
+            known.copied = Some(request.topic_id);
+        } else if known.last_served == known.call {
             known.acknowledged = Some((request.topic_id, offset));
         }
         Ok(())
@@ -154,6 +174,12 @@ impl World {
         }
 
         let expected = self.source_offset.promoted;
+        let before_trial = self.source_offset.before_trial;
+        if offset == TRIAL_OFFSET && expected <= before_trial {
+            return Ok(());
+        }
+
+        self.link.stats.add(LinkCount::ReplacedTrials, before_trial.is_some() && expected > before_trial);
         self.link.stats.add(LinkCount::MovedGroups, expected.is_some());
         if offset > copy.promoted_ends[0] || expected.is_some_and(|expected| expected != offset) {
             let text = format!("it continues at {offset}; the source had {expected:?}; {copy:?}");
