@@ -31,6 +31,9 @@ pub struct MoveGroup {
     /// Let the groups follow the source again. What they have read here is not copied there
     #[arg(long)]
     back: bool,
+    /// For consumers that already run here: keep their progress, instead of returning to the source's offsets
+    #[arg(long, conflicts_with = "back")]
+    keep_offsets: bool,
     /// Give up after this long
     #[arg(long, value_name = "SECONDS", default_value_t = 180)]
     max_wait: u64,
@@ -55,7 +58,8 @@ impl Subcommand for MoveGroup {
 
         let dry_run = self.only.dry_run;
         let outcome = match (self.back, dry_run) {
-            (false, false) => "moved; start the consumers on this cluster",
+            (false, false) if self.keep_offsets => "moved",
+            (false, false) => "moved with the source's offsets; start the consumers on this cluster",
             (false, true) => "would be moved",
             (true, false) => "follow the source again",
             (true, true) => "would follow the source again",
@@ -71,6 +75,7 @@ impl MoveGroup {
             action: if self.back { link_action::RETURN_GROUPS } else { link_action::MOVE_GROUPS },
             name: self.name.clone(),
             topics: self.groups.clone(),
+            is_forced: self.keep_offsets,
             validate_only: self.only.dry_run,
             ..Default::default()
         };

@@ -23,7 +23,7 @@ pub const PRODUCER_ID_SHIFT: i64 = 1 << 48;
 /// offset alone if an application on this cluster has committed that, and the source's has not changed since. With a
 /// negative offset, it deletes the offset of a group that is not in use here.
 pub const COPIED_OFFSET_EPOCH: i32 = -2;
-/// The same in a commit that replaces any offset, because the group has moved at the source.
+/// The same in a commit that replaces or deletes any offset, because the group has moved at the source.
 pub const MOVED_OFFSET_EPOCH: i32 = -3;
 
 /// All links, by name.

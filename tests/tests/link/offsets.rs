@@ -158,3 +158,107 @@ fn a_user_cannot_commit_as_a_link() -> Result<()> {
     assert_eq!(response.topics[0].partitions[0].error_code, OFFSET_METADATA_TOO_LARGE);
     Ok(())
 }
+
+#[test]
+fn a_rewind_does_not_wait_for_results() -> Result<()> {
+    let (mut pair, link, _blocker) = with_delayed_results()?;
+    for offset in [7, 3] {
+        until("a comparison", || Ok(link.status()?["refreshed_ms"].is_number()))?;
+        commit(&pair.source, "billing", "orders", offset)?;
+        wait_for_offset(&pair.target, "billing", "orders", offset)?;
+        pair.target.restart(1)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_forced_promotion_names_a_group_whose_input_was_deleted_before_its_results_were_copied() -> Result<()> {
+    let (pair, _link, _blocker) = with_delayed_results()?;
+    run(&pair.source, "topic trim orders --before 22 --yes")?;
+    wait_for_offset(&pair.target, "billing", "orders", 22)?;
+    names(&pair.target, "link promote old --force --yes", 0, "deleted input whose results may not be copied")
+}
+
+#[test]
+fn a_commit_at_the_source_ends_a_trial_run_in_all_partitions() -> Result<()> {
+    let topics = ["orders", "idle", "unread"];
+    let pair = filled(&topics)?;
+    commit(&pair.source, "billing", "idle", 30)?;
+    let link = pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+    for topic in topics {
+        commit(&pair.target, "billing", topic, 100)?;
+    }
+    wait_for_finding(&link, "warning", "unread-0 has no offset at the source")?;
+    names(&pair.target, "link promote old", 2, "idle-0 has offset 30 at the source and 100 here")?;
+
+    commit(&pair.source, "billing", "orders", 20)?;
+    link.promote()?;
+    for (topic, offset) in topics.into_iter().zip([20, 30, -1]) {
+        assert_eq!(committed(&pair.target, "billing", topic)?, Some(offset), "{topic}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_move_keeps_the_commits_of_this_cluster_only_on_request() -> Result<()> {
+    let pair = filled(&["orders", "unread"])?;
+    pair.link(&[])?;
+    follow(&pair, &["tried", "moved"])?;
+    for (group, topic) in [("tried", "orders"), ("tried", "unread"), ("moved", "orders")] {
+        commit(&pair.target, group, topic, 100)?;
+    }
+
+    let trial = member(&pair.target, "tried", "orders")?;
+    names(&pair.target, "link move-group old tried --max-wait 1", 1, "--keep-offsets")?;
+    drop(trial);
+    run(&pair.target, "link move-group old tried")?;
+    assert_eq!(committed(&pair.target, "tried", "orders")?, Some(10));
+    assert_eq!(committed(&pair.target, "tried", "unread")?, Some(-1));
+
+    run(&pair.target, "link move-group old moved --keep-offsets")?;
+    assert_eq!(committed(&pair.target, "moved", "orders")?, Some(100));
+    Ok(())
+}
+
+#[test]
+fn a_moved_group_gets_the_offsets_of_a_topic_that_is_selected_later() -> Result<()> {
+    let pair = filled(&["orders", "payments"])?;
+    commit(&pair.source, "billing", "payments", 50)?;
+    let link = pair.link(&["--topics", "orders"])?;
+    follow(&pair, &["billing"])?;
+    run(&pair.target, "link move-group old billing")?;
+    commit(&pair.target, "billing", "orders", 70)?;
+
+    link.run(&["alter", "--topics", "orders,payments"])?;
+    run(&pair.target, "link move-group old billing")?;
+    assert_eq!(committed(&pair.target, "billing", "payments")?, Some(50));
+    assert_eq!(committed(&pair.target, "billing", "orders")?, Some(70));
+    link.run(&["status"])
+}
+
+#[test]
+fn a_group_with_a_promoted_topic_keeps_its_offsets_when_the_source_deletes_it() -> Result<()> {
+    let pair = filled(&["orders", "payments"])?;
+    commit(&pair.source, "billing", "payments", 50)?;
+    let link = pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+    link.run(&["promote", "--topics", "orders", "--yes"])?;
+
+    run(&pair.source, "group delete billing --yes")?;
+    link.promote()?;
+    assert_eq!(committed(&pair.target, "billing", "payments")?, Some(50));
+    Ok(())
+}
+
+#[test]
+fn commits_after_a_forced_promotion_do_not_hide_those_that_were_not_copied() -> Result<()> {
+    let (mut pair, link, _blocker) = with_delayed_results()?;
+    wait_for_output(&pair.target, "link status old -o json", "22 at the source")?;
+    pair.source.kill9(1)?;
+    link.run(&["promote", "--force", "--yes"])?;
+    commit(&pair.target, "billing", "orders", 100)?;
+
+    pair.source.start_node(1)?;
+    wait_for_finding(&link, "problem", "billing: the source has later commits")
+}

@@ -26,6 +26,14 @@ fn with_backlog() -> Result<Pair> {
     Ok(pair)
 }
 
+fn wait_for_start(pair: &Pair, link: &Link) -> Result<()> {
+    pair.wait_for_bounds("jobs")?;
+    until("the start offset", || {
+        let status = link.status()?;
+        Ok(status["groups"] == 1 && !status["differences"].to_string().contains("has offset"))
+    })
+}
+
 fn join(cluster: &Cluster, member: &str) -> Result<ShareConsumer> {
     let mut worker = ShareConsumer::join(cluster.connect(1)?, ("workers", member), "jobs")?;
     worker.request.max_wait_ms = 500;
@@ -52,11 +60,7 @@ fn a_share_group_gets_the_records_that_it_had_not_processed() -> Result<()> {
 fn a_promotion_waits_for_the_end_of_a_trial_run() -> Result<()> {
     let pair = with_backlog()?;
     let link = pair.link(&[])?;
-    pair.wait_for_bounds("jobs")?;
-    until("the start offset", || {
-        let status = link.status()?;
-        Ok(status["groups"] == 1 && !status["differences"].to_string().contains("workers"))
-    })?;
+    wait_for_start(&pair, &link)?;
 
     let mut trial = join(&pair.target, "trial")?;
     assert_eq!(accept(&mut trial)?.0, 100);
@@ -79,5 +83,36 @@ fn a_promotion_waits_for_the_choice_of_a_start_that_the_source_does_not_report()
     run(&pair.target, "group reset-offsets workers --topic jobs --to-offset 40 --yes")?;
     link.promote()?;
     assert_eq!(accept(&mut join(&pair.target, "new")?)?.0, 40);
+    Ok(())
+}
+
+#[test]
+fn a_forced_promotion_undoes_a_trial_run_without_the_source() -> Result<()> {
+    let mut pair = with_backlog()?;
+    let link = pair.link(&[])?;
+    wait_for_start(&pair, &link)?;
+    pair.source.kill9(1)?;
+
+    let mut trial = join(&pair.target, "trial")?;
+    assert_eq!(accept(&mut trial)?.0, 100);
+    trial.leave()?;
+    link.run(&["promote", "--force", "--yes"])?;
+    assert_eq!(accept(&mut join(&pair.target, "new")?)?.0, 100);
+    Ok(())
+}
+
+#[test]
+fn a_group_that_would_start_at_the_earliest_record_does_so_after_a_trial_run() -> Result<()> {
+    let pair = with_jobs()?;
+    run(&pair.source, "config set group workers share.auto.offset.reset=earliest")?;
+    let _idle = join(&pair.source, "old")?;
+    let link = pair.link(&[])?;
+    wait_for_start(&pair, &link)?;
+
+    let mut trial = join(&pair.target, "trial")?;
+    assert_eq!(accept(&mut trial)?.0, 0);
+    trial.leave()?;
+    link.promote()?;
+    assert_eq!(accept(&mut join(&pair.target, "new")?)?.0, 0);
     Ok(())
 }

@@ -28,6 +28,7 @@ use crate::text::{some, visible};
 const QUIET_TIME: Duration = Duration::from_secs(2);
 /// The command says what it waits for after this long without progress.
 const NOTICE_TIME: Duration = Duration::from_secs(5);
+const MAX_GROUP_WARNINGS: usize = 10;
 
 /// Wait until the copies are complete, and make them writable.
 ///
@@ -70,7 +71,7 @@ impl Subcommand for Promote {
         let remaining = self.remaining(&link);
         if !remaining.is_empty() {
             self.check_possible(&link, &remaining)?;
-            self.safety.confirm(&self.question(&link, &remaining))?;
+            self.safety.confirm(&self.question(&link, &remaining, &before))?;
         }
         if self.safety.dry_run() {
             alter(&client, &self.request(&remaining)).await?;
@@ -138,7 +139,7 @@ impl Promote {
         Err(Error::failed(what, remedy))
     }
 
-    fn question(&self, link: &Link, topics: &[&LinkedTopic]) -> String {
+    fn question(&self, link: &Link, topics: &[&LinkedTopic], comparison: &Comparison) -> String {
         let names = some(topics.iter().map(|topic| topic.name.clone()));
         let mut lines = Vec::new();
 
@@ -154,6 +155,10 @@ impl Promote {
                 lines.push(format!("These groups have members there, whose later commits are not copied: {groups}."));
             }
         }
+
+        let groups = comparison.differences.iter().filter(|it| it.kind == "group" && it.severity == Severity::Warning);
+        lines
+            .extend(groups.filter(|it| self.filter.concerns(it)).take(MAX_GROUP_WARNINGS).map(|it| visible(it.text())));
 
         format!("This ends the copying of {} topic(s) for good: {names}.{}", topics.len(), listed(lines))
     }

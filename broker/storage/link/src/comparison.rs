@@ -106,6 +106,12 @@ pub(crate) struct Comparison {
     pub groups: usize,
     /// Some of those that have members at the source.
     pub active_groups: Vec<String>,
+    /// By share group, topic and partition: the source's start offsets, to which a forced promotion returns.
+    #[serde(default)]
+    pub share_starts: BTreeMap<String, BTreeMap<String, BTreeMap<i32, i64>>>,
+    /// By group and topic: the sum of the copied offsets. Applications change those here once a topic is promoted.
+    #[serde(skip)]
+    pub copied_sums: BTreeMap<String, BTreeMap<String, i64>>,
 }
 
 impl Comparison {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{FutureExt, StreamExt, stream};
 use millrace_metadata::link::{CopyState, LinkCommand};
 use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 use millrace_tasks::blocking;
@@ -13,12 +12,9 @@ use millrace_wire::extensions::CopiedPartition;
 use tokio::time::{sleep, timeout};
 
 use crate::context::{Context, copy_ref};
-use crate::documents;
-use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::known_groups::{GROUPS, KnownGroups};
-use crate::left_behind::{self, Forced, copied_end};
-use crate::local::{CONCURRENT_COMMITS, Commit};
+use crate::forced_offsets;
+use crate::left_behind::{self, copied_end};
 
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -118,7 +114,7 @@ async fn finish(cx: &Context, image: &Image) -> bool {
     }
 
     let mut groups = Findings::default();
-    if let Err(error) = raise_offsets(cx, image, &forced, &mut groups).await {
+    if let Err(error) = forced_offsets::settle(cx, image, &forced, &mut groups).await {
         groups.problem("", error, "");
     }
 
@@ -133,45 +129,6 @@ async fn finish(cx: &Context, image: &Image) -> bool {
         tracing::warn!(link = cx.link.name, error = error.message, "failed to end a forced promotion; retrying");
     }
     true
-}
-
-/// The log start can have passed a copied offset since the last round. A consumer would reset that offset, by default
-/// to the end of the log.
-async fn raise_offsets(
-    cx: &Context,
-    image: &Image,
-    forced: &[Forced<'_>],
-    failures: &mut Findings,
-) -> Result<(), LinkError> {
-    let mut starts = BTreeMap::new();
-    for (topic, partitions) in forced {
-        starts.extend(partitions.iter().map(|it| ((&*topic.name, it.index), it.log_start_offset)));
-    }
-    if starts.values().all(|start| *start == 0) {
-        return Ok(());
-    }
-
-    let known: KnownGroups = documents::read(image, &cx.link, GROUPS)?;
-    let followed = known.copied.iter().filter(|(id, _)| !known.moved.contains_key(*id));
-    let groups: Vec<_> = followed.map(|(id, kind)| (id.as_str(), *kind)).collect();
-    let local = cx.local.group_offsets(&groups).await;
-
-    let mut requests = Vec::new();
-    for (id, kind) in &groups {
-        let commits = local[*id].iter().filter_map(|(topic, index, position)| {
-            let start = *starts.get(&(topic, index))?;
-            (position.offset < start).then(|| Commit::copied(topic, index, start))
-        });
-        requests.push(cx.local.commit(id, *kind, commits.collect()).boxed());
-    }
-
-    let results: Vec<_> = stream::iter(requests).buffered(CONCURRENT_COMMITS).collect().await;
-    for ((id, _), result) in groups.iter().zip(results) {
-        if let Some(code) = local[*id].error.or(result.err()) {
-            failures.problem(id, format!("its offsets may be before the start of the log ({})", code.name()), "");
-        }
-    }
-    Ok(())
 }
 
 fn is_stable(partition: &CopiedPartition) -> bool {

@@ -84,6 +84,12 @@ impl GroupOffsets {
         BTreeSet::from_iter(self.topics.keys().chain(self.topic_errors.keys()).chain(self.unstarted.keys())).into_iter()
     }
 
+    /// Whether the group is known to have no position in the partition.
+    pub fn lacks(&self, topic: &str, index: i32) -> bool {
+        let is_unstarted = self.unstarted.get(topic).is_some_and(|indexes| indexes.contains(&index));
+        self.error_of(topic).is_none() && self.get(topic, index).is_none() && !is_unstarted
+    }
+
     /// Why offsets of the topic may be missing.
     pub fn error_of(&self, topic: &str) -> Option<ErrorCode> {
         self.error.or_else(|| self.topic_errors.get(topic).copied())

@@ -9,6 +9,8 @@ use crate::group_offsets::GroupType;
 
 /// The name of the document.
 pub(crate) const GROUPS: &str = "groups";
+pub(crate) const PURGED_INPUT: &str =
+    "the source has deleted input whose results may not be copied, so the group continues at the log start";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KnownGroups {
@@ -21,9 +23,9 @@ pub(crate) struct KnownGroups {
 }
 
 impl KnownGroups {
-    /// The deletion of a copy deletes its offsets, so a moved group follows the source in the next copy.
+    /// A moved group still needs the source's offsets in a topic that is copied later, or copied again.
     pub fn has_moved(&self, group: &str, topic: &TopicImage) -> bool {
         let copies = self.moved.get(group);
-        copies.is_some_and(|copies| copies.get(&*topic.name).is_none_or(|id| *id == topic.id.to_string()))
+        copies.is_some_and(|copies| copies.get(&*topic.name).is_some_and(|id| *id == topic.id.to_string()))
     }
 }

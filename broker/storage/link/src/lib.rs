@@ -17,6 +17,7 @@ mod error;
 mod findings;
 mod follow;
 mod forced;
+mod forced_offsets;
 mod gaps;
 mod group_offsets;
 mod host;

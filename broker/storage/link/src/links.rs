@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use crate::context::Context;
 use crate::error::LinkError;
 use crate::host::LinkHost;
+use crate::reports::{MovedOffsets, Moves};
 use crate::source::{self, RECREATED, fetch};
 use crate::{alter, check, copy, describe, differences, follow, forced, left_behind};
 
@@ -142,7 +143,7 @@ impl Links {
         let cx = self.named(&request.name)?;
         let limit = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0)).min(ROUND_TIMEOUT);
         let can_wait = !limit.is_zero() && cx.link.state != LinkState::Paused && cx.is_coordinator(&self.host.image());
-        let is_fresh = can_wait && cx.reports.requests.run(&[], limit).await.is_some();
+        let is_fresh = can_wait && cx.reports.requests.run(Moves::new(), limit).await.is_some();
 
         let image = self.host.image();
         let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
@@ -177,7 +178,9 @@ impl Links {
             return Ok(alter::check_groups(&image, &cx.link, &request.topics)?);
         }
 
-        let result = cx.reports.requests.run(&request.topics, ROUND_TIMEOUT).await;
+        let offsets = if request.is_forced { MovedOffsets::Kept } else { MovedOffsets::Replaced };
+        let moves = request.topics.iter().map(|id| (id.clone(), offsets)).collect();
+        let result = cx.reports.requests.run(moves, ROUND_TIMEOUT).await;
         result.unwrap_or_else(|| Err(ApiError::new(ErrorCode::OffsetNotAvailable, "The source does not respond.")))
     }
 

@@ -75,19 +75,28 @@ pub(crate) struct RoundRequests {
     arrival: Notify,
 }
 
+/// What becomes of the offsets that a moving group has committed on this cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MovedOffsets {
+    Replaced,
+    Kept,
+}
+
+/// The groups to move.
+pub(crate) type Moves = BTreeMap<String, MovedOffsets>;
+
 pub(crate) struct RoundRequest {
-    /// The groups to move.
-    pub moves: Vec<String>,
+    pub moves: Moves,
     pub reply: oneshot::Sender<Result<(), ApiError>>,
 }
 
 impl RoundRequests {
     /// `None` if no whole round has run within `limit`.
-    pub async fn run(&self, moves: &[String], limit: Duration) -> Option<Result<(), ApiError>> {
+    pub async fn run(&self, moves: Moves, limit: Duration) -> Option<Result<(), ApiError>> {
         let rounds = async {
             // A change of the link interrupts a round.
             loop {
-                if let Ok(result) = self.add(moves.to_vec()).await {
+                if let Ok(result) = self.add(moves.clone()).await {
                     return result;
                 }
             }
@@ -95,7 +104,7 @@ impl RoundRequests {
         timeout(limit, rounds).await.ok()
     }
 
-    fn add(&self, moves: Vec<String>) -> oneshot::Receiver<Result<(), ApiError>> {
+    fn add(&self, moves: Moves) -> oneshot::Receiver<Result<(), ApiError>> {
         let (reply, receiver) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         waiting.retain(|request| !request.reply.is_closed());

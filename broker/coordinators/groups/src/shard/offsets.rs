@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_coordinator::{Now, Records};
+use millrace_metadata::link::MOVED_OFFSET_EPOCH;
 use millrace_metadata::{ErrorCode, Image, TopicId};
 
 use super::{Entry, Group, Shard, copied};
@@ -81,45 +82,14 @@ impl<W: Waiters> Shard<W> {
         out: &mut Effects<W>,
     ) -> Result<Vec<TopicResult>, ErrorCode> {
         match self.check_commit(&commit, now, out) {
-            Ok(()) => Ok(self.write_offsets(commit, now, out)),
+            Ok(()) => Ok(self.write_offsets(self.ending_trial_run(commit), now, out)),
             // It tells a link that the members may be a trial run, which must not decide where the group continues.
-            Err(_) if self.has_moved_on_both_sides(&commit) => Err(ErrorCode::OffsetOutOfRange),
+            Err(_) if self.any_copied(&commit, copied::would_rewind) => Err(ErrorCode::OffsetOutOfRange),
             Err(code) => {
                 self.store_source_offsets(&commit, &mut out.records);
                 Err(code)
             }
         }
-    }
-
-    /// Members can commit before a link has copied an offset. Its next commit then shows whether the source's has changed.
-    fn store_source_offsets(&mut self, refused: &OffsetCommit, records: &mut Records) {
-        let group = &*refused.group_id;
-
-        for topic in &refused.topics {
-            for copy in topic.partitions.iter().filter(|it| copied::is_from_link(it.leader_epoch) && it.offset >= 0) {
-                let entry = self.groups.get(group).filter(|entry| !entry.pending.contains(&topic.name, copy.index));
-                let local = entry.and_then(|entry| entry.offsets.get(&topic.name, copy.index));
-                let first =
-                    local.and_then(|local| copied::with_first_source(&self.images.borrow(), local, copy.offset));
-
-                if let Some(value) = first {
-                    records.put(|buf| put_offset_key(buf, group, &topic.name, copy.index), |buf| value.encode(buf));
-                    self.put_offset(group, &topic.name, copy.index, value);
-                }
-            }
-        }
-    }
-
-    fn has_moved_on_both_sides(&self, commit: &OffsetCommit) -> bool {
-        let Some(entry) = self.groups.get(&*commit.group_id) else { return false };
-
-        commit.topics.iter().any(|topic| {
-            let mut copied =
-                topic.partitions.iter().filter(|it| copied::is_from_link(it.leader_epoch) && it.offset >= 0);
-            copied.any(|it| {
-                entry.offsets.get(&topic.name, it.index).is_some_and(|local| copied::would_rewind(local, it.offset))
-            })
-        })
     }
 
     /// Writes the offsets of a valid commit. They stay pending if `out` names a transaction.
@@ -156,7 +126,8 @@ impl<W: Waiters> Shard<W> {
                 }
                 if is_from_link && offset < 0 {
                     if out.transaction.is_none()
-                        && *is_unused.get_or_insert_with(|| self.has_only_copied_offsets(group))
+                        && (leader_epoch == MOVED_OFFSET_EPOCH
+                            || *is_unused.get_or_insert_with(|| self.has_only_copied_offsets(group)))
                     {
                         self.delete_offset(group, &topic.name, index, &mut out.records);
                     }
@@ -189,24 +160,6 @@ impl<W: Waiters> Shard<W> {
 
         self.remove_if_unused(group);
         response
-    }
-
-    fn merge_on_copy(&self, group: &str, topic: &str, index: i32, commit: OffsetValue) -> Option<OffsetValue> {
-        let entry = self.groups.get(group)?;
-        // A write would discard the offset that an application's transaction is about to commit.
-        if copied::is_from_link(commit.leader_epoch) && entry.pending.contains(topic, index) {
-            return None;
-        }
-        copied::merge(&self.images.borrow(), commit, entry.offsets.get(topic, index))
-    }
-
-    /// Whether no application has joined the group on this cluster, or committed for it.
-    fn has_only_copied_offsets(&self, group: &str) -> bool {
-        self.groups.get(group).is_some_and(|entry| {
-            matches!(&entry.group, Group::Classic(group) if group.protocol_type.is_none())
-                && entry.pending.is_empty()
-                && entry.offsets.iter().all(|(_, _, value)| copied::is_from_link(value.leader_epoch))
-        })
     }
 
     /// A link's source may have a higher limit.

@@ -52,6 +52,7 @@ structure! {
         /// The topics or groups of `PROMOTE` and the later actions.
         topics: Vec<String>,
         /// `PROMOTE` does not compare with the source, and `DELETE` also deletes the topics that are not promoted.
+        /// `MOVE_GROUPS` keeps the higher offsets of this cluster.
         is_forced: bool,
         /// Checks the change, and applies nothing.
         validate_only: bool,

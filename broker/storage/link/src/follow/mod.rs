@@ -104,7 +104,7 @@ impl Coordinator {
             tracing::warn!(link = cx.link.name, %error, "failed to store the comparison with the source");
         }
         for request in requests {
-            let mut results = request.moves.iter().map(|id| goals.move_results.get(id).cloned());
+            let mut results = request.moves.keys().map(|id| goals.move_results.get(id).cloned());
             let _ = request.reply.send(results.try_for_each(|it| it.unwrap_or_else(|| Err(not_compared(&comparison)))));
         }
 
@@ -132,7 +132,10 @@ impl Coordinator {
 
         let bytes_per_ms = if stored.differences.problems().ne(comparison.differences.problems()) {
             PROBLEM_BYTES_PER_MS
-        } else if stored.differences != comparison.differences || stored.ends != comparison.ends {
+        } else if stored.differences != comparison.differences
+            || stored.ends != comparison.ends
+            || stored.share_starts != comparison.share_starts
+        {
             PROGRESS_BYTES_PER_MS
         } else {
             return at.elapsed() >= REWRITE_INTERVAL;

@@ -1,7 +1,7 @@
 //! Both sides as one round has read them.
 
 use millrace_metadata::link::CopyState;
-use millrace_metadata::{Image, TopicImage};
+use millrace_metadata::{ConfigResource, Image, ResourceKind, TopicImage};
 
 use crate::context::Context;
 use crate::local::LocalEnds;
@@ -34,6 +34,12 @@ impl<'a> Pass<'a> {
         let is_deleted = self.image.link_by_id(self.cx.link.id).is_none_or(|link| link.has_deleted(name));
         let is_promoted = self.image.topic(name).is_some_and(|topic| has_state(topic, CopyState::Promoted));
         self.snapshot.named(name).is_some() && self.copy(name).is_none() && !is_deleted && !is_promoted
+    }
+
+    /// Whether a share group without a start offset gets all records.
+    pub fn starts_at_earliest(self, group: &str) -> bool {
+        let config = self.image.config(&ConfigResource::new(ResourceKind::Group, group));
+        config.and_then(|config| config.get("share.auto.offset.reset")).is_some_and(|reset| reset == "earliest")
     }
 
     /// One of [`Pass::copies`].

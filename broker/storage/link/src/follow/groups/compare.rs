@@ -1,9 +1,9 @@
 //! Compares one group's offsets on both sides, after the commits of a round.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use millrace_metadata::link::CopyState;
-use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind, TopicImage};
+use millrace_metadata::{ErrorCode, TopicImage};
 
 use crate::findings::Findings;
 use crate::follow::pass::{Pass, has_state};
@@ -62,9 +62,7 @@ impl<'a> Sides<'a> {
     /// Whether the group would get all records of a partition only because its start at the source is unknown.
     pub fn lacks_start(&self, topic: &TopicImage) -> bool {
         let Some(indexes) = self.source.offsets.unstarted.get(&*topic.name) else { return false };
-        let config = self.pass.image.config(&ConfigResource::new(ResourceKind::Group, self.id));
-        let reset = config.and_then(|config| config.get("share.auto.offset.reset"));
-        let wants_all = reset.is_some_and(|reset| reset == "earliest");
+        let wants_all = self.pass.starts_at_earliest(self.id);
 
         indexes.iter().any(|index| {
             let sides = self.pass.snapshot.ends.get(&topic.name, *index).zip(self.local.get(&topic.name, *index));
@@ -80,6 +78,25 @@ impl<'a> Sides<'a> {
             && (self.refusal.is_none() || (self.has_local_members() && !self.has_moved_on_both_sides()))
             && !self.lacks_start(topic)
             && self.pairs(topic).all(|pair| pair.local >= Some(pair.source))
+    }
+
+    pub fn is_equal(&self, topic: &TopicImage) -> bool {
+        self.allows_promotion(topic) && self.pairs(topic).all(|pair| pair.local == Some(pair.source))
+    }
+
+    /// The offsets of copies that only this side has.
+    pub fn surplus(&self) -> impl Iterator<Item = (&'a str, i32, i64)> {
+        let surplus = self.local.iter().filter(|(name, index, _)| {
+            self.source.offsets.lacks(name, *index) && self.pass.copy(name).is_some_and(|topic| self.follows(topic))
+        });
+        surplus.map(|(name, index, position)| (name, index, position.offset))
+    }
+
+    /// The sum of the offsets that the link has copied. `None` if a side has not returned them.
+    pub fn copied_sum(&self, topic: &TopicImage) -> Option<i64> {
+        let is_known = self.source.offsets.error_of(&topic.name).or(self.local.error_of(&topic.name)).is_none();
+        let copied = self.pairs(topic).map(|pair| pair.source.min(pair.local.unwrap_or(0)));
+        is_known.then(|| copied.fold(0, i64::saturating_add))
     }
 
     pub fn has_local_members(&self) -> bool {
@@ -106,6 +123,12 @@ impl<'a> Sides<'a> {
         for topic in self.followed() {
             self.report_start(topic, findings);
             self.report_topic(topic, findings);
+        }
+
+        for (name, index, offset) in self.surplus().take(MAX_PARTITIONS) {
+            let what = format!("{name}-{index} has no offset at the source, and the group continues at {offset} here");
+            let remedy = "That is right if its consumers have moved here. Otherwise delete or reset that offset here.";
+            findings.warning(self.id, what, remedy).of_topic(name);
         }
 
         let limit = self.pass.cx.host.offset_metadata_limit();
@@ -136,6 +159,9 @@ impl<'a> Sides<'a> {
             let remedy = "The group would get all their records, so a promotion waits. Choose a later start here with \
                 `millrace group reset-offsets`, or set the group's share.auto.offset.reset to earliest.";
             findings.warning(self.id, &what, remedy).of_topic(name);
+        } else if !self.pass.starts_at_earliest(self.id) {
+            let remedy = "Its start here stays, also that of a trial run. Check it with `millrace group describe`.";
+            findings.warning(self.id, &what, remedy).of_topic(name);
         }
         findings.note(self.id, what).of_topic(name);
     }
@@ -156,6 +182,13 @@ impl<'a> Sides<'a> {
             return;
         }
 
+        if unequal.iter().any(|pair| pair.local > Some(pair.source)) {
+            let what = format!("the group is ahead of its offsets at the source: {}", describe(name, &unequal));
+            let remedy = "That is right if its consumers have moved here. After a trial run, give it the source's offsets \
+                with `millrace group reset-offsets`.";
+            findings.warning(self.id, what, remedy).of_topic(name);
+        }
+
         let (what, remedy) = if self.has_moved_on_both_sides() {
             (
                 "the group has members here and has also committed at the source, so a promotion waits for it",
@@ -169,12 +202,7 @@ impl<'a> Sides<'a> {
         } else if self.has_local_members() {
             (
                 "the group has members on this cluster, so its offsets are not copied",
-                "If its consumers have moved here, run `millrace link move-group`. Otherwise stop them.",
-            )
-        } else if unequal.iter().any(|pair| pair.local > Some(pair.source)) {
-            (
-                "the group is ahead of its offsets at the source",
-                "That is right if its consumers have moved here. After a trial run, delete the group here.",
+                "If its consumers have moved here, run `millrace link move-group --keep-offsets`. Otherwise stop them.",
             )
         } else {
             return;
@@ -182,25 +210,14 @@ impl<'a> Sides<'a> {
         findings.warning(self.id, what, remedy).of_topic(name);
     }
 
-    /// For a moved group or a promoted topic. `last_copied` gets the topic when it is first seen as such.
-    pub fn find_later_commits(
-        &self,
-        topic: &TopicImage,
-        last_copied: &mut BTreeMap<String, i64>,
-        findings: &mut Findings,
-    ) {
+    /// For a moved group or a promoted topic, which had the [`Sides::copied_sum`] `copied` at that time.
+    pub fn find_later_commits(&self, topic: &TopicImage, copied: i64, findings: &mut Findings) {
         let name = &*topic.name;
-        let is_known = self.source.offsets.error_of(name).or(self.local.error_of(name)).is_none();
-        if is_known && !last_copied.contains_key(name) {
-            let copied = self.pairs(topic).map(|pair| pair.source.min(pair.local.unwrap_or(0)));
-            last_copied.insert(name.to_owned(), copied.fold(0, i64::saturating_add));
-        }
 
-        let now = self.pairs(topic).map(|pair| pair.source).fold(0, i64::saturating_add);
-        if last_copied.get(name).is_some_and(|copied| now > *copied) {
+        if self.pairs(topic).map(|pair| pair.source).fold(0, i64::saturating_add) > copied {
             let what = "the source has later commits than those that were copied before the promotion or the move";
-            let remedy =
-                "Stop the group's consumers at the source, and delete the group there. It repeats those records here.";
+            let remedy = "Stop the group's consumers at the source, and delete its offsets of that topic there. \
+                It repeats those records here.";
             findings.problem(self.id, what, remedy).of_topic(name);
         }
     }

@@ -22,8 +22,9 @@ use crate::documents;
 use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::group_offsets::{GroupOffsets, GroupType, Stability};
-use crate::known_groups::{GROUPS, KnownGroups};
+use crate::known_groups::{GROUPS, KnownGroups, PURGED_INPUT};
 use crate::local::CONCURRENT_COMMITS;
+use crate::reports::{MovedOffsets, Moves};
 use crate::source::groups::{GroupReader, SourceGroups};
 
 const MAX_ACTIVE_GROUPS: usize = 100;
@@ -46,7 +47,7 @@ pub(super) struct Goals {
     /// Whether every group has its offsets of those topics.
     pub has_offsets: bool,
     /// The groups to move. A group's result is missing if the round has failed.
-    pub moves: BTreeSet<String>,
+    pub moves: Moves,
     pub move_results: BTreeMap<String, Result<(), ApiError>>,
 }
 
@@ -90,17 +91,18 @@ impl GroupSync {
         }
 
         let mut results = BTreeMap::new();
-        for id in goals.moves.iter().filter(|id| !self.has_moved(pass, id)) {
+        for id in goals.moves.keys().filter(|id| !self.has_moved(pass, id)) {
             results.insert(id.as_str(), moves::check_source(pass, &self.samples, id));
         }
         let mut moving: BTreeSet<&str> = results.iter().filter(|(_, it)| it.is_ok()).map(|(id, _)| *id).collect();
+        let replaced = moving.iter().copied().filter(|id| goals.moves[*id] == MovedOffsets::Replaced).collect();
         let written = self
             .write(OffsetPlanner {
                 pass,
                 samples: &self.samples,
                 known: &self.known,
                 complete: &goals.complete,
-                moving: &moving,
+                moving: &replaced,
             })
             .await;
 
@@ -112,11 +114,11 @@ impl GroupSync {
 
         for (id, local) in &written.local {
             let source = &pass.groups.groups[id];
-            let copies = source.offsets.names().filter_map(|name| pass.copy(name));
+            let copies = source.offsets.names().chain(local.names()).filter_map(|name| pass.copy(name));
             let moved = copies.filter(|topic| self.known.has_moved(id, topic)).map(|topic| &*topic.name).collect();
             let mut sides = Sides { pass, id, source, local, refusal: written.refusals.get(id).copied(), moved };
             if moving.contains(id.as_str())
-                && let Err(error) = moves::check_arrival(&sides)
+                && let Err(error) = moves::check_arrival(&sides, goals.moves[id])
             {
                 moving.remove(id.as_str());
                 results.insert(id, Err(error));
@@ -127,6 +129,7 @@ impl GroupSync {
                 sides.moved = sides.topics().map(|topic| &*topic.name).collect();
             }
             self.compare(&sides, is_moved, &mut findings);
+            self.remember(&sides, is_moved, comparison, &mut findings);
             if is_moved {
                 continue;
             }
@@ -139,10 +142,12 @@ impl GroupSync {
             }
         }
 
+        comparison.copied_sums.retain(|id, _| self.known.copied.contains_key(id));
+        comparison.share_starts.retain(|id, _| self.known.copied.contains_key(id));
         self.store(pass, &moving).await?;
         goals.has_offsets = has_offsets && !awaits_results;
         goals.move_results =
-            goals.moves.iter().map(|id| (id.clone(), results.remove(id.as_str()).unwrap_or(Ok(())))).collect();
+            goals.moves.keys().map(|id| (id.clone(), results.remove(id.as_str()).unwrap_or(Ok(())))).collect();
         Ok(findings)
     }
 
@@ -156,9 +161,9 @@ impl GroupSync {
 
     /// In all its topics.
     fn has_moved(&self, pass: Pass<'_>, id: &str) -> bool {
-        self.known.moved.get(id).is_some_and(|copies| {
-            copies.keys().filter_map(|name| pass.copy(name)).all(|topic| self.known.has_moved(id, topic))
-        })
+        let names = pass.groups.groups.get(id).into_iter().flat_map(|group| group.offsets.names());
+        let mut copies = names.filter_map(|name| pass.copy(name));
+        self.known.moved.contains_key(id) && copies.all(|topic| self.known.has_moved(id, topic))
     }
 
     async fn write(&self, planner: OffsetPlanner<'_>) -> Written {
@@ -225,25 +230,43 @@ impl GroupSync {
         findings
     }
 
-    fn compare(&mut self, sides: &Sides<'_>, is_moved: bool, findings: &mut Findings) {
-        let id = sides.id;
+    fn compare(&self, sides: &Sides<'_>, is_moved: bool, findings: &mut Findings) {
         if is_moved {
-            findings.note(id, "the group has moved to this cluster");
-        } else {
-            sides.report(findings);
+            findings.note(sides.id, "the group has moved to this cluster");
+            return;
         }
+
+        sides.report(findings);
+        for topic in self.samples.overtaken(sides.pass, sides.id).filter(|topic| sides.follows(topic)) {
+            findings.note(sides.id, PURGED_INPUT).of_topic(&topic.name);
+        }
+    }
+
+    /// Notes how far the group is copied, and reports the commits at the source after its copying has ended.
+    fn remember(&mut self, sides: &Sides<'_>, is_moved: bool, comparison: &mut Comparison, findings: &mut Findings) {
+        let id = sides.id;
         if sides.source.offsets.error.is_some() {
             return;
         }
 
         let mut last_copied = self.known.last_copied.remove(id).unwrap_or_default();
         last_copied.retain(|topic, _| sides.pass.copy(topic).is_some_and(|topic| !sides.follows(topic)));
-        for topic in sides.topics().filter(|topic| !sides.follows(topic)) {
-            sides.find_later_commits(topic, &mut last_copied, findings);
+        let sums = comparison.copied_sums.entry(id.to_owned()).or_default();
+        for topic in sides.topics() {
+            let name = &*topic.name;
+            if let Some(sum) = sides.copied_sum(topic).filter(|_| topic.is_read_only() || !sums.contains_key(name)) {
+                sums.insert(name.to_owned(), sum);
+            }
+            if let Some(sum) = sums.get(name).filter(|_| !sides.follows(topic)) {
+                sides.find_later_commits(topic, *last_copied.entry(name.to_owned()).or_insert(*sum), findings);
+            }
+        }
+        if sides.source.kind == GroupType::Share {
+            remember_starts(sides, comparison.share_starts.entry(id.to_owned()).or_default());
         }
 
         let has_failed = sides.local.error.is_some() || (sides.refusal.is_some() && !sides.has_local_members());
-        if sides.topics().next().is_none() && !has_failed {
+        if sides.topics().next().is_none() && (is_moved || sides.surplus().next().is_none()) && !has_failed {
             self.known.copied.remove(id);
             return;
         }
@@ -273,9 +296,21 @@ impl GroupSync {
             for id in moving.iter().copied() {
                 let copies = pass.groups.groups[id].offsets.names().filter_map(|name| pass.copy(name));
                 let ids = copies.map(|topic| (topic.name.to_string(), topic.id.to_string()));
-                stored.moved.insert(id.to_owned(), ids.collect());
+                stored.moved.entry(id.to_owned()).or_default().extend(ids);
             }
         })
         .await
     }
+}
+
+fn remember_starts(sides: &Sides<'_>, starts: &mut BTreeMap<String, BTreeMap<i32, i64>>) {
+    let source = &sides.source.offsets;
+    for (name, index, position) in source.iter() {
+        starts.entry(name.to_owned()).or_default().insert(index, position.offset);
+    }
+    for (name, indexes) in source.unstarted.iter().filter(|_| sides.pass.starts_at_earliest(sides.id)) {
+        starts.entry(name.clone()).or_default().extend(indexes.iter().map(|index| (*index, 0)));
+    }
+
+    starts.retain(|name, _| sides.pass.image.topic(name).is_some_and(|topic| topic.is_read_only()));
 }

@@ -5,6 +5,7 @@ use millrace_metadata::{ApiError, ErrorCode};
 use super::compare::Sides;
 use super::samples::Samples;
 use crate::follow::pass::Pass;
+use crate::reports::MovedOffsets;
 
 /// Checks that the group's offsets at the source are final, and that their records have been copied.
 pub(super) fn check_source(pass: Pass<'_>, samples: &Samples, id: &str) -> Result<(), ApiError> {
@@ -37,16 +38,27 @@ pub(super) fn check_source(pass: Pass<'_>, samples: &Samples, id: &str) -> Resul
     Ok(())
 }
 
-pub(super) fn check_arrival(sides: &Sides<'_>) -> Result<(), ApiError> {
-    match sides.followed().find(|topic| !sides.has_arrived(topic)) {
+pub(super) fn check_arrival(sides: &Sides<'_>, offsets: MovedOffsets) -> Result<(), ApiError> {
+    let different = match offsets {
+        MovedOffsets::Kept => sides.followed().find(|topic| !sides.has_arrived(topic)),
+        MovedOffsets::Replaced => {
+            let surplus = sides.surplus().find_map(|(name, ..)| sides.pass.copy(name));
+            sides.followed().find(|topic| !sides.is_equal(topic)).or(surplus)
+        }
+    };
+
+    match different {
         None => Ok(()),
         Some(topic) if sides.lacks_start(topic) => {
             Err(waits(sides.id, &format!("its start in {} is unknown; see `millrace link status`", topic.name)))
         }
-        Some(_) if sides.has_local_members() => {
-            Err(waits(sides.id, "it has members here, and other offsets than the source"))
+        Some(_) if sides.has_local_members() => Err(waits(
+            sides.id,
+            "it has members here, and other offsets than the source; stop them, or keep their progress with --keep-offsets",
+        )),
+        Some(topic) => {
+            Err(waits(sides.id, &format!("its offsets of {} differ; see `millrace link status`", topic.name)))
         }
-        Some(topic) => Err(waits(sides.id, &format!("its offsets of {} are not copied", topic.name))),
     }
 }
 

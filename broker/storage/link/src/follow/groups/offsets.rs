@@ -21,7 +21,7 @@ pub(super) struct OffsetPlanner<'a> {
     pub known: &'a KnownGroups,
     /// The topics of a promotion, if they have all records of the source. They get its present offsets.
     pub complete: &'a BTreeSet<TopicId>,
-    /// The groups that move now. The source's offsets replace any others.
+    /// The groups that move now, and whose offsets the source's replace.
     pub moving: &'a BTreeSet<&'a str>,
 }
 
@@ -44,24 +44,45 @@ impl OffsetPlanner<'_> {
             }
         }
 
+        commits.extend(self.unknown_starts(id, source, local));
+        commits.extend(self.deletions(id, source, local));
+        commits
+    }
+
+    /// Unless the group starts there anyway, the log start only stands in for an operator's choice.
+    fn unknown_starts(&self, id: &str, source: &SourceGroup, local: &GroupOffsets) -> Vec<Commit> {
+        let mut commits = Vec::new();
+
         for (name, indexes) in &source.offsets.unstarted {
             let Some(topic) = self.followed(id, name).filter(|_| local.error_of(name).is_none()) else { continue };
-            for index in indexes.iter().copied().filter(|index| local.get(name, *index).is_none()) {
-                let copy = self.pass.ends.partition(topic, index);
-                commits.extend(copy.map(|copy| Commit::copied(name, index, copy.log_start_offset)));
-            }
-        }
+            let is_last = self.moving.contains(id) || self.complete.contains(&topic.id);
 
-        // The group coordinator knows which offsets a link has written, and the share coordinator does not.
-        if source.kind == GroupType::Consumer && documents::are_enabled(self.pass.image) {
-            for (name, index, _) in local.iter() {
-                let is_deleted = source.offsets.error_of(name).is_none() && source.offsets.get(name, index).is_none();
-                if is_deleted && self.followed(id, name).is_some_and(|topic| self.is_intact(topic, index)) {
-                    commits.push(Commit::copied(name, index, DELETED));
+            for copy in indexes.iter().filter_map(|index| self.pass.ends.partition(topic, *index)) {
+                let here = local.get(name, copy.index).map(|here| here.offset);
+                let start = here.filter(|_| !self.pass.starts_at_earliest(id)).unwrap_or(copy.log_start_offset);
+                if is_last || here != Some(start) {
+                    commits.push(Commit::copied(name, copy.index, start));
                 }
             }
         }
         commits
+    }
+
+    fn deletions(&self, id: &str, source: &SourceGroup, local: &GroupOffsets) -> Vec<Commit> {
+        // An operator deletes a group at the source once it runs here.
+        let runs_here = self.known.moved.contains_key(id)
+            || local.names().filter_map(|name| self.pass.copy(name)).any(|topic| !topic.is_read_only());
+        // The group coordinator knows which offsets a link has written, and the share coordinator does not.
+        if runs_here || source.kind == GroupType::Share || !documents::are_enabled(self.pass.image) {
+            return Vec::new();
+        }
+
+        let leader_epoch = if self.moving.contains(id) { MOVED_OFFSET_EPOCH } else { COPIED_OFFSET_EPOCH };
+        let deleted = local.iter().filter(|(name, index, _)| {
+            source.offsets.lacks(name, *index)
+                && self.followed(id, name).is_some_and(|topic| self.is_intact(topic, *index))
+        });
+        deleted.map(|(name, index, _)| Commit { leader_epoch, ..Commit::copied(name, index, DELETED) }).collect()
     }
 
     fn followed(&self, id: &str, name: &str) -> Option<&TopicImage> {
@@ -78,7 +99,12 @@ impl OffsetPlanner<'_> {
     ) -> Option<Position> {
         let copy = self.pass.ends.partition(topic, index)?;
         let released = self.samples.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
-        let wanted = if self.complete.contains(&topic.id) { Some(current) } else { released };
+        // A rewind has no results to wait for.
+        let waiting = self.samples.waiting().and_then(|sample| sample.get(id, (topic.id, index)));
+        let copied =
+            released.map(|it| it.offset).or(waiting.zip(here).map(|(waiting, here)| waiting.offset.min(here.offset)));
+        let is_rewound = copied.is_some_and(|copied| current.offset < copied);
+        let wanted = if is_rewound || self.complete.contains(&topic.id) { Some(current) } else { released };
 
         // Without an offset in the log, a consumer would start at its end by default.
         let start = copy.log_start_offset.min(current.offset);

@@ -88,8 +88,12 @@ impl Samples {
         }
     }
 
+    pub fn waiting(&self) -> Option<&Sample> {
+        self.barrier.pending().map(|(sample, _)| sample)
+    }
+
     pub fn is_overdue(&self, pass: Pass<'_>) -> bool {
-        self.barrier.pending().is_some_and(|(sample, _)| pass.began_ms - sample.at_ms >= PATIENCE_MS)
+        self.waiting().is_some_and(|sample| pass.began_ms - sample.at_ms >= PATIENCE_MS)
     }
 
     /// The copies in which the group's present offsets still wait, once for each partition.
@@ -98,6 +102,16 @@ impl Samples {
             let topic = pass.copy(name)?;
             let released = self.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
             (released != Some(position)).then_some(topic)
+        })
+    }
+
+    /// The copies whose log starts have passed the group's released offsets, while its present ones wait.
+    pub fn overtaken<'a>(&'a self, pass: Pass<'a>, id: &'a str) -> impl Iterator<Item = &'a TopicImage> {
+        pass.groups.groups[id].offsets.iter().filter_map(move |(name, index, position)| {
+            let topic = pass.copy(name)?;
+            let start = pass.ends.partition(topic, index)?.log_start_offset;
+            let released = self.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
+            (released.map_or(0, |it| it.offset) < start.min(position.offset)).then_some(topic)
         })
     }
 
