@@ -199,7 +199,7 @@ impl Subcommand for Delete {
             if !copies.is_empty() {
                 let copies = format!("{} copied topic(s) on this cluster: {}", copies.len(), some(copies));
                 self.safety.confirm(&format!(
-                    "This deletes {copies}. If no copied topic remains, it also deletes the link's ACLs and quotas."
+                    "This deletes {copies}. It also deletes the link's ACLs and quotas that no other topic may need."
                 ))?;
                 done = format!("deleted with {copies}");
             }

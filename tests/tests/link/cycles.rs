@@ -111,3 +111,23 @@ fn nothing_returns_after_the_other_link_has_ended() -> Result<()> {
     }
     wait_for_finding(&back, "warning", "has come from this cluster")
 }
+
+#[test]
+fn a_grant_does_not_return_through_a_link_that_was_paused_until_the_promotion() -> Result<()> {
+    let mut pair = Pair::start(&guarded(), &guarded())?;
+    fill(&mut pair.source, &["news"])?;
+    let origin = &pair.source;
+    let back = Link::create(origin, &pair.target.bootstrap(), &["--acls", "--topics", "other"])?;
+    back.run(&["pause"])?;
+
+    run(origin, ACL.create)?;
+    pair.link(&["--acls"])?.promote()?;
+    run(origin, ACL.delete)?;
+    back.run(&["resume"])?;
+    wait_for_finding(&back, "warning", "has come from this cluster")?;
+    assert!(!run(origin, ACL.list)?.contains(ACL.text));
+
+    // A later link is one for a return.
+    run(origin, &format!("link create return --source {} --acls --topics none", pair.target.bootstrap()))?;
+    wait_for_output(origin, ACL.list, ACL.text)
+}

@@ -85,6 +85,12 @@ pub fn link_as_user_to(target: &Plan, topics: &[&str], denials: &[&str]) -> Resu
     Ok((Pair { source, target }, link))
 }
 
+/// Creates the link `other`.
+pub fn link_other(pair: &Pair, flags: &str) -> Result<()> {
+    run(&pair.target, &format!("link create other --source {} {flags} {}", pair.source.bootstrap(), FAST.join(" ")))
+        .map(drop)
+}
+
 pub fn lose_disk(cluster: &mut Cluster) -> Result<()> {
     cluster.kill9(1)?;
     std::fs::remove_dir_all(cluster.spec(1).data_dir())?;

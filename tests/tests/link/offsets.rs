@@ -160,12 +160,15 @@ fn a_user_cannot_commit_as_a_link() -> Result<()> {
 }
 
 #[test]
-fn a_rewind_does_not_wait_for_results() -> Result<()> {
+fn a_rewind_does_not_wait_for_results_but_the_commits_after_it_do() -> Result<()> {
     let (mut pair, link, _blocker) = with_delayed_results()?;
     for offset in [7, 3] {
         until("a comparison", || Ok(link.status()?["refreshed_ms"].is_number()))?;
         commit(&pair.source, "billing", "orders", offset)?;
         wait_for_offset(&pair.target, "billing", "orders", offset)?;
+
+        commit(&pair.source, "billing", "orders", offset + 2)?;
+        holds("the rewound offset", || Ok(committed(&pair.target, "billing", "orders")? == Some(offset)))?;
         pair.target.restart(1)?;
     }
     Ok(())
@@ -230,7 +233,11 @@ fn a_moved_group_gets_the_offsets_of_a_topic_that_is_selected_later() -> Result<
     run(&pair.target, "link move-group old billing")?;
     commit(&pair.target, "billing", "orders", 70)?;
 
+    let consumer = member(&pair.target, "billing", "orders")?;
     link.run(&["alter", "--topics", "orders,payments"])?;
+    wait_for_finding(&link, "problem", "payments was copied after the group had moved")?;
+
+    drop(consumer);
     run(&pair.target, "link move-group old billing")?;
     assert_eq!(committed(&pair.target, "billing", "payments")?, Some(50));
     assert_eq!(committed(&pair.target, "billing", "orders")?, Some(70));
@@ -261,4 +268,22 @@ fn commits_after_a_forced_promotion_do_not_hide_those_that_were_not_copied() -> 
 
     pair.source.start_node(1)?;
     wait_for_finding(&link, "problem", "billing: the source has later commits")
+}
+
+#[test]
+fn a_group_that_another_link_has_moved_keeps_its_offsets_when_the_source_deletes_it() -> Result<()> {
+    for ending in ["link promote other --yes", "link move-group other billing"] {
+        let pair = filled(&["orders", "payments"])?;
+        commit(&pair.source, "billing", "payments", 50)?;
+        let link = pair.link(&["--topics", "orders"])?;
+        follow(&pair, &["billing"])?;
+        link_other(&pair, "--topics payments")?;
+        wait_for_offset(&pair.target, "billing", "payments", 50)?;
+        run(&pair.target, ending)?;
+
+        run(&pair.source, "group delete billing --yes")?;
+        link.promote()?;
+        assert_eq!(committed(&pair.target, "billing", "orders")?, Some(10), "{ending}");
+    }
+    Ok(())
 }

@@ -7,12 +7,6 @@ use super::*;
 const GRANT: &str = "alice read topic hr --prefixed";
 const DENIAL: &str = "alice read topic hr-wages --deny";
 
-/// Creates the link `other`.
-fn link_other(pair: &Pair, flags: &str) -> Result<()> {
-    run(&pair.target, &format!("link create other --source {} {flags} {}", pair.source.bootstrap(), FAST.join(" ")))
-        .map(drop)
-}
-
 fn end_other(pair: &Pair) -> Result<()> {
     run(&pair.target, "link promote other --yes")?;
     run(&pair.target, "link delete other --yes").map(drop)
@@ -94,10 +88,12 @@ fn a_stopped_link_keeps_no_revoked_grant_on_the_copies_of_another() -> Result<()
 
 #[test]
 fn a_rehearsal_leaves_no_grant_that_the_next_link_would_not_revoke() -> Result<()> {
-    let (pair, port) = with_acls(&["hr-wages"], &[GRANT])?;
+    let (mut pair, port) = with_acls(&["hr-wages"], &[GRANT, "bob read topic own --prefixed"])?;
+    fill(&mut pair.target, &["own"])?;
     link_other(&pair, "--acls")?;
     pair.wait_for_bounds("hr-wages")?;
     run(&pair.target, "link delete other --delete-copies --yes")?;
+    assert!(may_read(port, "bob", "own")?);
 
     pair.link(&["--acls"])?;
     run(&pair.source, "acl remove --principal alice --yes")?;
@@ -115,4 +111,36 @@ fn the_acls_of_copies_that_no_link_follows_are_named() -> Result<()> {
 
     let link = pair.link(&["--acls"])?;
     ["User:alice", "User:bob", "User:*"].iter().try_for_each(|user| wait_for_finding(&link, "warning", user))
+}
+
+#[test]
+fn a_denial_stays_while_the_grant_of_a_deleted_link_does() -> Result<()> {
+    let (mut pair, port) = with_acls(&["hr-news"], &[GRANT])?;
+    link_other(&pair, "--acls")?;
+    end_other(&pair)?;
+    run(&pair.source, &format!("acl add {DENIAL} --yes"))?;
+    fill(&mut pair.source, &["hr-wages"])?;
+    let link = pair.link(&["--acls", "--topics", "hr-wages"])?;
+    pair.wait_for_bounds("hr-wages")?;
+
+    run(&pair.source, "acl remove --principal alice --yes")?;
+    wait_for_acls(&pair, "removed")?;
+    assert!(!may_read(port, "alice", "hr-wages")?);
+    wait_for_finding(&link, "warning", "stays because only this cluster has")
+}
+
+#[test]
+fn a_promoted_link_keeps_a_prefixed_grant_that_covers_no_other_copy() -> Result<()> {
+    let (mut pair, port) = with_acls(&["hr-news", "web"], &[GRANT])?;
+    link_other(&pair, "--acls --topics hr-news")?;
+    let link = pair.link(&["--acls", "--topics", "web"])?;
+    run(&pair.target, "link promote other --yes")?;
+
+    run(&pair.source, "acl remove --principal alice --yes")?;
+    wait_for_acls(&pair, "removed")?;
+    fill(&mut pair.target, &["hr-later"])?;
+    assert!(may_read(port, "alice", "hr-later")?);
+
+    run(&pair.source, "acl add alice write transactional_id news --deny --yes")?;
+    wait_for_finding(&link, "warning", "also applies to the users")
 }

@@ -42,6 +42,10 @@ impl<P: Ord + Clone, S> OffsetBarrier<P, S> {
         self.pending.as_ref().map(|(sample, ends)| (sample, ends.keys()))
     }
 
+    pub(crate) fn pending_mut(&mut self) -> Option<&mut S> {
+        self.pending.as_mut().map(|(sample, _)| sample)
+    }
+
     fn release(&mut self, progress: &BTreeMap<P, PartitionProgress>) -> Option<S> {
         let (_, ends) = self.pending.as_mut()?;
         ends.retain(|partition, end| {

@@ -2,7 +2,9 @@
 //!
 //! A Millrace source sends them with the items, and a link leaves out what has passed through its own cluster.
 //! Otherwise two clusters that copy each other would restore what one of them has deleted.
-//! The source forgets an origin when its link is promoted or deleted, so a link also remembers what it has left out.
+//!
+//! What a promoted link has copied belongs to its cluster, and a later link may copy it back. Its origins are therefore
+//! sent as `<cluster id>@<time of the promotion>`. A deleted link sends none, so a link remembers what it has left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,6 +50,12 @@ impl Origins {
         self.0.get(item).is_some_and(|clusters| clusters.contains(&*image.cluster_id))
     }
 
+    /// Whether the item has come from this cluster through a link that was promoted after the creation of `link`.
+    fn was_from(&self, image: &Image, link: &Link, item: &str) -> bool {
+        let mut ended = self.0.get(item).into_iter().flatten().filter_map(|origin| origin.split_once('@'));
+        ended.any(|(cluster, ms)| cluster == &*image.cluster_id && ms.parse().is_ok_and(|ms: i64| ms > link.created_ms))
+    }
+
     /// Those of `unmarked`, the source's other items, that it has had ever since it named this cluster as their origin.
     pub async fn remember_own(
         &self,
@@ -60,6 +68,7 @@ impl Origins {
         let mut own = BTreeSet::new();
 
         documents::update(host, link, &format!("{name}/own"), |stored: &mut BTreeSet<String>| {
+            stored.extend(self.0.keys().filter(|item| self.was_from(&image, link, item)).cloned());
             stored.retain(|item| unmarked.contains(item));
             own.clone_from(stored);
             stored.extend(self.0.keys().filter(|item| self.is_from(&image, item)).cloned());
@@ -87,10 +96,18 @@ impl Origins {
 
     fn add(&mut self, image: &Image, link: &Link, name: &str, items: impl Iterator<Item = String>) {
         let mut earlier: Origins = documents::read(image, link, name).unwrap_or_default();
+        let promoted_ms = image.copies(link.id).map(|(_, copy)| copy.since_ms).max().unwrap_or(link.created_ms);
 
         for item in items {
             let clusters = earlier.0.remove(&item).unwrap_or_default();
-            self.0.entry(item).or_default().extend(clusters.into_iter().chain([link.source_cluster_id.clone()]));
+            let origins = clusters.into_iter().chain([link.source_cluster_id.clone()]).map(|origin| {
+                if link.state == LinkState::Promoted && !origin.contains('@') {
+                    format!("{origin}@{promoted_ms}")
+                } else {
+                    origin
+                }
+            });
+            self.0.entry(item).or_default().extend(origins);
         }
     }
 
@@ -122,17 +139,13 @@ pub fn are_requested(request: &TaggedFields) -> bool {
     Details::among(request).is_some_and(|details| details.is_wanted)
 }
 
-/// What a promoted link has copied belongs to this cluster, and may return to the source.
-fn copying_links(image: &Image) -> impl Iterator<Item = &Arc<Link>> {
-    image.links().values().filter(|link| link.state != LinkState::Promoted)
-}
-
 /// The fields of a DescribeAcls response.
 pub fn of_acls(image: &Image) -> TaggedFields {
     let mut origins = Origins::default();
 
-    for link in copying_links(image) {
-        let promoted = image.copies(link.id).filter(|(_, copy)| !copy.is_read_only());
+    for link in image.links().values() {
+        let promoted =
+            image.copies(link.id).filter(|(_, copy)| !copy.is_read_only() && link.state != LinkState::Promoted);
         let promoted: BTreeSet<&str> = promoted.map(|(topic, _)| &*topic.name).collect();
         origins.add(image, link, ACLS, link.acls.iter().filter(|acl| !is_promoted(acl, &promoted)).map(acl_item));
     }
@@ -149,7 +162,7 @@ fn is_promoted(acl: &Acl, promoted: &BTreeSet<&str>) -> bool {
 pub fn of_quotas(image: &Image) -> TaggedFields {
     let mut origins = Origins::default();
 
-    for link in copying_links(image) {
+    for link in image.links().values() {
         origins.add(image, link, QUOTAS, link.quotas.iter().map(quota_item));
     }
     origins.into_fields()
@@ -160,7 +173,7 @@ pub fn of_configs(images: &[Arc<Image>; 2], results: &[DescribeConfigsResult]) -
     let mut origins = Origins::default();
 
     for image in images {
-        for link in copying_links(image) {
+        for link in image.links().values() {
             let copies = described(results, ResourceKind::Topic).filter(|name| {
                 let copy = image.topic(name).and_then(|topic| topic.copy.as_ref());
                 copy.is_some_and(|copy| copy.link == link.id && copy.is_read_only())

@@ -6,7 +6,7 @@ use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::link::{CopyState, Link};
-use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
+use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX, is_internal};
 use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaValue};
 use millrace_metadata::{ApiError, ErrorCode, Image, Record};
 
@@ -67,13 +67,35 @@ fn is_always_selected(image: &Image, link: &Link, acl: &Acl) -> bool {
 
 /// For a link that is deleted with its copies. No later link would revoke what it leaves.
 pub(super) fn delete_unless_needed(draft: &mut Draft, link: &Link) -> Result<(), ApiError> {
-    let has_copies = draft.image().topics().any(|topic| topic.copy.is_some());
+    let image = draft.image();
+    if image.copies(link.id).next().is_some() || !link.deleted_topics.is_empty() {
+        return Ok(());
+    }
 
-    if !has_copies && link.deleted_topics.is_empty() {
-        follow_acls(draft, link, &[])?;
+    let topics: BTreeSet<&str> = image.topics().map(|topic| &*topic.name).filter(|name| !is_internal(name)).collect();
+    let is_in_use =
+        link.acls.iter().any(|acl| covers_any(acl, &topics)) || image.topics().any(|topic| topic.copy.is_some());
+    let needed = link.acls.iter().filter(|acl| {
+        let is_topic_grant = acl.kind == ResourceKind::Topic && acl.permission == Permission::Allow;
+        image.acls().contains(acl) && if is_topic_grant { covers_any(acl, &topics) } else { is_in_use }
+    });
+
+    let needed: Vec<Acl> = needed.cloned().collect();
+    follow_acls(draft, link, &needed)?;
+    if !is_in_use {
         follow_quotas(draft, &link.quotas, &[])?;
     }
     Ok(())
+}
+
+fn covers_any(acl: &Acl, topics: &BTreeSet<&str>) -> bool {
+    let name = if acl.name.starts_with(SUBJECT_PREFIX) { SCHEMAS } else { &acl.name };
+    let is_covered = match acl.pattern {
+        Pattern::Literal if name == WILDCARD => !topics.is_empty(),
+        Pattern::Literal => topics.contains(name),
+        Pattern::Prefixed => topics.range(name..).next().is_some_and(|topic| topic.starts_with(name)),
+    };
+    acl.kind == ResourceKind::Topic && is_covered
 }
 
 /// Returns the ACLs that the link owns afterwards. One that several links copy stays until the last of them drops it.

@@ -5,10 +5,13 @@
 use std::collections::BTreeSet;
 
 use millrace_metadata::Image;
-use millrace_metadata::acl::{Acl, Pattern, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL};
+use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD, WILDCARD_PRINCIPAL};
+use millrace_metadata::link::LinkState;
 use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
 
-use super::patterns::{covers, is_topic_grant, matches, matching, names_one, prefix, share_principal, subjects_of};
+use super::patterns::{
+    covers, is_topic_grant, matches, matching, names_one, overlap, prefix, share_principal, subjects_of,
+};
 
 /// The inputs of one decision.
 pub struct AclPlanner<'a> {
@@ -66,16 +69,30 @@ impl AclPlanner<'_> {
         let grants = self.image.acls().iter().filter(|acl| is_topic_grant(acl) && self.covers_frozen(acl));
         let users: BTreeSet<&str> = grants.map(|acl| acl.principal.as_str()).collect();
 
+        let promoted = self.image.links().values().filter(|link| link.state == LinkState::Promoted);
+        let promoted: BTreeSet<&Acl> = promoted.flat_map(|link| &link.acls).filter(|acl| is_topic_grant(acl)).collect();
+        let local = self.local_grants();
+
         let mut kept = Vec::new();
         for acl in deleted {
             // The applications of those topics also need their groups and transactional ids.
-            if acl.kind != ResourceKind::Topic && applies_to_any(acl, &users) {
+            let is_needed = acl.kind != ResourceKind::Topic && applies_to_any(acl, &users);
+            let is_of_promoted_link = promoted.contains(acl) && !self.covers_followed(acl);
+
+            if is_needed || is_of_promoted_link || local.iter().any(|grant| restricts(acl, grant)) {
                 kept.push(acl.clone());
             } else {
                 kept.extend(self.on_frozen(acl));
             }
         }
         kept
+    }
+
+    /// The grants that stay here although the source lacks them, such as those of a deleted link.
+    pub(crate) fn local_grants(&self) -> Vec<&Acl> {
+        let followed: BTreeSet<&Acl> = self.owned.iter().chain(self.source).collect();
+        let all = self.image.acls().iter().map(|acl| &**acl);
+        all.filter(|acl| acl.permission == Permission::Allow && !followed.contains(acl)).collect()
     }
 
     /// A subject has the ACLs of two names: its own and its topic's. If only one of them keeps its rules, a grant on
@@ -150,6 +167,12 @@ fn narrow<'a>(acl: &'a Acl, names: &'a BTreeSet<&'a str>) -> impl Iterator<Item 
     named.map(|name| Acl { pattern: Pattern::Literal, name: name.to_owned(), ..acl.clone() }).chain(subjects)
 }
 
+pub(crate) fn restricts(denial: &Acl, grant: &Acl) -> bool {
+    let share_operation =
+        denial.operation == grant.operation || [denial.operation, grant.operation].contains(&Operation::All);
+    denial.permission == Permission::Deny && share_operation && overlap(denial, grant)
+}
+
 fn denies_only(acl: &Acl, name: &str, other: &str) -> bool {
     acl.permission == Permission::Deny && covers(acl, name) && !covers(acl, other)
 }
@@ -170,7 +193,6 @@ fn is_limited(grant: &Acl, denial: &Acl) -> bool {
 #[cfg(test)]
 mod tests {
     use millrace_metadata::Record;
-    use millrace_metadata::acl::Operation;
     use rand::rngs::StdRng;
     use rand::seq::IndexedRandom;
     use rand::{Rng, SeedableRng};

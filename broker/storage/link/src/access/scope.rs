@@ -57,7 +57,13 @@ impl AclScope<'_> {
     /// Whether a grant on topics is a pattern, or names one of the link's.
     pub fn opens_copy(&self, grant: &Acl) -> bool {
         let topic = if grant.name.starts_with(SUBJECT_PREFIX) { SCHEMAS } else { &grant.name };
-        !names_one(grant) || self.image.topic(topic).is_some_and(|topic| self.owns(topic))
+        !names_one(grant)
+            || self
+                .image
+                .topic(topic)
+                .and_then(|topic| topic.copy.as_ref())
+                .zip(self.link)
+                .is_some_and(|(copy, link)| copy.link == link.id)
     }
 
     fn owns(&self, topic: &TopicImage) -> bool {

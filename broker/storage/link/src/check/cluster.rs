@@ -47,13 +47,14 @@ pub(super) async fn check(
     for (user, credentials) in users.unwrap_or_default() {
         let here = planner.image.scram().of(&user);
         if here.is_none_or(|here| credentials.keys().any(|mechanism| !here.contains_key(mechanism))) {
-            let mechanisms = credentials.keys().map(|mechanism| flag("mechanism", mechanism.name())).collect();
+            let mechanisms: BTreeSet<_> =
+                credentials.keys().chain(here.into_iter().flat_map(|here| here.keys())).collect();
+            let flags = mechanisms.into_iter().map(|mechanism| flag("mechanism", mechanism.name()));
+            let flags = flags.chain(here.map(|_| "--replace".to_owned())).collect();
+
             let what = "no client can read a SCRAM user's password, so it is not copied";
-            let remedy = match here {
-                None => "Create the user here. The command asks for the password.",
-                Some(_) => "The user has other mechanisms here. Delete it, and create it again.",
-            };
-            findings.warning(&user, what, remedy).with_command(command("user create", &[&user], mechanisms));
+            let remedy = "Create the user here. The command asks for the password.";
+            findings.warning(&user, what, remedy).with_command(command("user create", &[&user], flags));
         }
     }
 

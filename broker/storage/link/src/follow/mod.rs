@@ -9,6 +9,7 @@ mod promotion;
 mod quotas;
 mod records;
 mod round;
+mod siblings;
 mod topics;
 
 use std::sync::Arc;

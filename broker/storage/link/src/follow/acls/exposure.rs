@@ -6,9 +6,9 @@ use millrace_client::name_of;
 use millrace_metadata::Image;
 use millrace_metadata::acl::{Acl, Permission};
 
-use super::resources::siblings;
 use crate::access::patterns::{covers, is_topic_grant, share_principal};
 use crate::context::Context;
+use crate::follow::siblings::siblings;
 use crate::source::access;
 use crate::source::snapshot::Snapshot;
 

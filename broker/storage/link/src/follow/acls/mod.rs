@@ -12,7 +12,7 @@ use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::link::{Link, LinkCommand, LinkState};
 
 pub(super) use self::exposure::exposed_topics;
-use self::resources::siblings;
+use super::siblings::{groups_of_siblings, siblings};
 use crate::access::patterns::{is_topic_grant, overlap};
 use crate::access::plan::AclPlanner;
 use crate::access::scope::AclScope;
@@ -44,7 +44,7 @@ pub(super) async fn follow(
     let image = cx.host.image();
     let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
     let (source, _) = AclScope { image: &image, link: Some(link), settings: &cx.settings }.select(&all);
-    let other_groups = resources::groups_of_siblings(&image, link)?;
+    let other_groups = groups_of_siblings(&image, link)?;
     let planner = AclPlanner {
         image: &image,
         owned: &link.acls,

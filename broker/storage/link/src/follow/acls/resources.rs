@@ -1,7 +1,6 @@
 //! The topics and groups whose rules follow the source's, and those that keep theirs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use millrace_client::name_of;
 use millrace_metadata::link::Link;
@@ -11,14 +10,10 @@ use crate::access::plan::Resources;
 use crate::comparison::Comparison;
 use crate::error::{LinkError, code_of};
 use crate::follow::pass::is_followed;
-use crate::known_groups::{GROUPS, KnownGroups};
+use crate::follow::siblings::siblings;
+use crate::known_groups::KnownGroups;
+use crate::source;
 use crate::source::snapshot::Snapshot;
-use crate::{documents, source};
-
-/// The other links from the same source. A wildcard or prefixed ACL of one covers the copies of all.
-pub(super) fn siblings<'a>(image: &'a Image, link: &'a Link) -> impl Iterator<Item = &'a Arc<Link>> {
-    image.links().values().filter(|other| other.id != link.id && other.source_cluster_id == link.source_cluster_id)
-}
 
 pub(super) async fn topics<'a>(
     image: &'a Image,
@@ -71,10 +66,6 @@ fn has_shrunk(snapshot: &Snapshot, last: &Comparison, topic: &TopicImage) -> boo
     ends.any(|(index, now)| {
         last.source_ends(topic.id, index).is_some_and(|last| now.high_watermark < last.high_watermark)
     })
-}
-
-pub(super) fn groups_of_siblings(image: &Image, link: &Link) -> Result<Vec<KnownGroups>, LinkError> {
-    siblings(image, link).map(|sibling| documents::read(image, sibling, GROUPS)).collect()
 }
 
 /// A group keeps its rules once it has moved, or one of its topics is promoted.

@@ -138,6 +138,20 @@ impl<'a> Sides<'a> {
         }
     }
 
+    /// For a group that has moved. Its consumers can find a later copy before the link has committed their offsets.
+    pub fn report_early_start(&self, findings: &mut Findings) {
+        for topic in self.followed() {
+            let name = &topic.name;
+
+            if self.pairs(topic).any(|pair| pair.local.map_or(self.has_local_members(), |local| local > pair.source)) {
+                let what =
+                    format!("{name} was copied after the group had moved, so its consumers may have skipped records");
+                let remedy = "Stop them, and repeat `millrace link move-group`. If they have not, add --keep-offsets.";
+                findings.problem(self.id, what, remedy).of_topic(name);
+            }
+        }
+    }
+
     fn report_refusal(&self, code: ErrorCode, findings: &mut Findings) {
         let what = format!("failed to commit the group's offsets here: {}", code.name());
 

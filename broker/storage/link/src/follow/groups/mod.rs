@@ -16,6 +16,7 @@ use self::compare::Sides;
 use self::offsets::OffsetPlanner;
 use self::samples::Samples;
 use super::pass::Pass;
+use super::siblings::groups_of_siblings;
 use crate::comparison::Comparison;
 use crate::context::Context;
 use crate::documents;
@@ -101,6 +102,7 @@ impl GroupSync {
                 pass,
                 samples: &self.samples,
                 known: &self.known,
+                siblings: &groups_of_siblings(pass.image, &pass.cx.link)?,
                 complete: &goals.complete,
                 moving: &replaced,
             })
@@ -237,6 +239,9 @@ impl GroupSync {
         }
 
         sides.report(findings);
+        if self.known.moved.contains_key(sides.id) {
+            sides.report_early_start(findings);
+        }
         for topic in self.samples.overtaken(sides.pass, sides.id).filter(|topic| sides.follows(topic)) {
             findings.note(sides.id, PURGED_INPUT).of_topic(&topic.name);
         }

@@ -19,6 +19,8 @@ pub(super) struct OffsetPlanner<'a> {
     pub pass: Pass<'a>,
     pub samples: &'a Samples,
     pub known: &'a KnownGroups,
+    /// Those of the other links from the source.
+    pub siblings: &'a [KnownGroups],
     /// The topics of a promotion, if they have all records of the source. They get its present offsets.
     pub complete: &'a BTreeSet<TopicId>,
     /// The groups that move now, and whose offsets the source's replace.
@@ -70,8 +72,8 @@ impl OffsetPlanner<'_> {
 
     fn deletions(&self, id: &str, source: &SourceGroup, local: &GroupOffsets) -> Vec<Commit> {
         // An operator deletes a group at the source once it runs here.
-        let runs_here = self.known.moved.contains_key(id)
-            || local.names().filter_map(|name| self.pass.copy(name)).any(|topic| !topic.is_read_only());
+        let runs_here = self.siblings.iter().chain([self.known]).any(|known| known.moved.contains_key(id))
+            || local.names().filter_map(|name| self.pass.image.topic(name)).any(|topic| !topic.is_read_only());
         // The group coordinator knows which offsets a link has written, and the share coordinator does not.
         if runs_here || source.kind == GroupType::Share || !documents::are_enabled(self.pass.image) {
             return Vec::new();
@@ -99,12 +101,10 @@ impl OffsetPlanner<'_> {
     ) -> Option<Position> {
         let copy = self.pass.ends.partition(topic, index)?;
         let released = self.samples.released.as_ref().and_then(|sample| sample.get(id, (topic.id, index)));
-        // A rewind has no results to wait for.
-        let waiting = self.samples.waiting().and_then(|sample| sample.get(id, (topic.id, index)));
-        let copied =
-            released.map(|it| it.offset).or(waiting.zip(here).map(|(waiting, here)| waiting.offset.min(here.offset)));
-        let is_rewound = copied.is_some_and(|copied| current.offset < copied);
-        let wanted = if is_rewound || self.complete.contains(&topic.id) { Some(current) } else { released };
+        let allowed = released.or_else(|| {
+            self.samples.rewind(id, (topic.id, index)).filter(|to| here.is_some_and(|here| to.offset < here.offset))
+        });
+        let wanted = if self.complete.contains(&topic.id) { Some(current) } else { allowed };
 
         // Without an offset in the log, a consumer would start at its end by default.
         let start = copy.log_start_offset.min(current.offset);

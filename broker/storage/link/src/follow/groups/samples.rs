@@ -20,6 +20,8 @@ pub(super) struct Sample {
     pub at_ms: i64,
     /// By group and partition of a copy.
     positions: BTreeMap<String, BTreeMap<(TopicId, i32), Position>>,
+    /// The positions that were lowered after that time.
+    rewound: BTreeSet<(String, (TopicId, i32))>,
 }
 
 impl Sample {
@@ -30,7 +32,23 @@ impl Sample {
                 group.offsets.iter().filter_map(|(topic, index, it)| Some(((pass.copy(topic)?.id, index), it.clone())));
             positions.insert(id.clone(), copied.collect());
         }
-        Sample { at_ms: pass.began_ms, positions }
+        Sample { at_ms: pass.began_ms, positions, rewound: BTreeSet::new() }
+    }
+
+    /// A rewind or a deletion has no results to wait for, and the group's later commits have new ones.
+    fn follow_rewinds(&mut self, pass: Pass<'_>) {
+        for (id, positions) in &mut self.positions {
+            let Some(source) = pass.groups.groups.get(id) else { continue };
+
+            positions.retain(|&(topic, index), position| {
+                let Some(name) = pass.image.topic_name(&topic) else { return false };
+                if let Some(lower) = source.offsets.get(name, index).filter(|now| now.offset < position.offset) {
+                    position.clone_from(lower);
+                    self.rewound.insert((id.clone(), (topic, index)));
+                }
+                !source.offsets.lacks(name, index)
+            });
+        }
     }
 
     pub fn get(&self, group: &str, partition: (TopicId, i32)) -> Option<&Position> {
@@ -51,6 +69,10 @@ pub(super) struct Samples {
 impl Samples {
     pub async fn advance(&mut self, pass: Pass<'_>) {
         self.replaced = None;
+        for sample in self.released.iter_mut().chain(self.barrier.pending_mut()) {
+            sample.follow_rewinds(pass);
+        }
+
         // A former leader reports an end before the results.
         if !pass.groups.groups.is_empty()
             && matches!(
@@ -88,7 +110,12 @@ impl Samples {
         }
     }
 
-    pub fn waiting(&self) -> Option<&Sample> {
+    /// Where the group was rewound to while its offsets wait.
+    pub fn rewind(&self, group: &str, partition: (TopicId, i32)) -> Option<&Position> {
+        self.waiting().filter(|sample| sample.rewound.contains(&(group.to_owned(), partition)))?.get(group, partition)
+    }
+
+    fn waiting(&self) -> Option<&Sample> {
         self.barrier.pending().map(|(sample, _)| sample)
     }
 
