@@ -193,6 +193,11 @@ fn the_command_manages_schemas_and_converts_records() -> Result<()> {
 }
 
 #[test]
+fn json_and_records_convert_without_loss() -> Result<()> {
+    python(1, "test_exact", identity)
+}
+
+#[test]
 fn the_console_manages_schemas_and_decodes_records() -> Result<()> {
     python(1, "test_console", identity)
 }

@@ -66,6 +66,12 @@ def test_json_schema_beside_plain_json():
     ]
 
 
+def test_a_union_of_numbers_is_one_column():
+    number = register("numbers-value", record("Numbers", field("n", ["int", "long"])))
+    table = deliver("numbers", [{"value": framed(number, payload)} for payload in (b"\x00\x02", b"\x02\x04")])
+    assert table.to_pylist() == [{"n": 1}, {"n": 2}]
+
+
 def test_a_union_of_records_keeps_its_branch():
     table = deliver("events", event_messages("events"), **converting({"CaseInsensitive": False}))
     assert table.to_pylist() == EVENTS

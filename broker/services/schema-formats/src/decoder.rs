@@ -12,6 +12,7 @@ use crate::error::DataError;
 use crate::internal;
 use crate::plain::{Format, hex, is_text};
 use crate::schema::Schema;
+use crate::shape::Purpose;
 use crate::source::{Checks, Source};
 
 /// Binary data can begin like a schema id, so the lookups of unknown ones are limited. Only those of 4 or 8 bytes count
@@ -104,6 +105,7 @@ pub struct Decoder {
     /// Or why there is none.
     source: Result<Arc<dyn SchemaSource>, String>,
     cache: Mutex<Cache>,
+    purpose: Purpose,
 }
 
 #[derive(Default)]
@@ -129,7 +131,12 @@ impl Fetched {
 
 impl Decoder {
     pub fn new(source: Result<Arc<dyn SchemaSource>, String>) -> Decoder {
-        Decoder { source, cache: Mutex::default() }
+        Decoder { source, cache: Mutex::default(), purpose: Purpose::Text }
+    }
+
+    /// For SQL and Parquet. A union whose branches share a type of column gets no labels.
+    pub fn for_columns(source: Result<Arc<dyn SchemaSource>, String>) -> Decoder {
+        Decoder { purpose: Purpose::Columns, ..Decoder::new(source) }
     }
 
     /// Fetches the field's schema, unless that is done or not needed. It may evict the schemas of other fields.
@@ -223,7 +230,7 @@ impl Decoder {
 
         let schema = self.schema(field)?;
         let label = format!("{}, {}", schema.kind().label(), field.schema_id().map(describe).unwrap_or_default());
-        let text = schema.decode(&field.payload()).map_err(|error| error.within(&label))?;
+        let text = schema.decode_for(&field.payload(), self.purpose).map_err(|error| error.within(&label))?;
         Ok(Decoded { label, ..Decoded::plain(Format::Schema, text) })
     }
 }

@@ -64,6 +64,15 @@ impl Shape {
     }
 }
 
+/// What a record's JSON is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It is shown, and may be encoded again.
+    Text,
+    /// It fills the columns of its [`Shape`].
+    Columns,
+}
+
 /// Bounds a shape, because a few named types can describe a huge tree. `K` identifies a record type.
 pub(crate) struct ShapeBuilder<K> {
     open_records: Vec<K>,

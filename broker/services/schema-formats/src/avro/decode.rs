@@ -1,4 +1,4 @@
-//! Converts Avro's binary encoding to JSON. A union is the value of its branch, with its name if several are objects.
+//! Converts Avro's binary encoding to JSON. A union is the value of its branch, with its name where that is ambiguous.
 
 use std::fmt::Write;
 
@@ -10,10 +10,11 @@ use super::model::{AvroSchema, Kind, Type, TypeId};
 use crate::error::DataError;
 use crate::json::write_string;
 use crate::limits::{MAX_DECODED_BYTES, MAX_VALUE_DEPTH};
+use crate::shape::Purpose;
 
 impl AvroSchema {
-    pub fn decode(&self, bytes: &[u8]) -> Result<String, DataError> {
-        let mut reader = Reader { schema: self, rest: bytes, out: String::new() };
+    pub(crate) fn decode(&self, bytes: &[u8], purpose: Purpose) -> Result<String, DataError> {
+        let mut reader = Reader { schema: self, rest: bytes, out: String::new(), purpose };
         match &self.types[self.root] {
             // Confluent's serializers write top-level bytes without their length.
             Type { kind: Kind::Bytes, logical, .. } => reader.binary(bytes.len(), *logical)?,
@@ -32,6 +33,7 @@ struct Reader<'a> {
     schema: &'a AvroSchema,
     rest: &'a [u8],
     out: String,
+    purpose: Purpose,
 }
 
 impl<'a> Reader<'a> {
@@ -98,15 +100,20 @@ impl<'a> Reader<'a> {
     }
 
     fn branch(&mut self, union: &Type, branch: TypeId, depth: usize) -> Result<(), DataError> {
-        if !self.schema.is_labelled(union, branch) {
-            return self.value(branch, depth);
-        }
-
-        self.out.push('{');
-        let _ = write_string(&mut self.out, &self.schema.types[branch].full_name());
-        self.out.push(':');
+        let start = self.out.len();
         self.value(branch, depth)?;
-        self.out.push('}');
+
+        let overlap = union.overlap.as_ref().filter(|it| !(it.has_column_type && self.purpose == Purpose::Columns));
+        if self.schema.is_labelled(union, branch)
+            || overlap.is_some_and(|it| it.needs_label(branch, &self.out[start..]))
+        {
+            let mut label = String::from('{');
+            let _ = write_string(&mut label, &self.schema.types[branch].full_name());
+            label.push(':');
+
+            self.out.insert_str(start, &label);
+            self.out.push('}');
+        }
         Ok(())
     }
 

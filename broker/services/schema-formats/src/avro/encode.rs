@@ -5,8 +5,9 @@ use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
 use millrace_records::record::put_varlong;
 
-use super::logical::{Logical, decimal_bytes};
+use super::logical::{Logical, decimal_bytes, decimal_text};
 use super::model::{AvroSchema, Field, Kind, Type, TypeId};
+use super::unions::Literal;
 use crate::comparison::Effort;
 use crate::error::{DataError, excerpt};
 use crate::json::{Json, Members};
@@ -96,17 +97,24 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Takes the first branch that holds the value. A float is last, because it may round a number.
+    /// Takes the branch that holds the value most exactly. A default is of the first branch that holds it.
     fn union(&mut self, own: &Type, branches: &[TypeId], value: &Json) -> Result<(), DataError> {
         let schema = self.schema;
         let branch = |index: usize| &schema.types[branches[index]];
         let mut candidates: Vec<(usize, &Json)> = (0..branches.len()).map(|index| (index, value)).collect();
-        candidates.sort_by_key(|(index, _)| matches!(branch(*index).kind, Kind::Float) && !self.is_default);
+        let literal = match value {
+            Json::Text(_) => Some(Literal::Text),
+            Json::Number(digits) => Literal::of(digits),
+            _ => None,
+        };
+        if let Some(literal) = literal.filter(|_| !self.is_default) {
+            candidates.sort_by_key(|(index, _)| literal.rank(branch(*index)).unwrap_or(u8::MAX));
+        }
 
         if let Some((name, inner)) = value.as_object().filter(|members| members.len() == 1).and_then(|it| it.first()) {
             let named = (0..branches.len()).find(|index| branch(*index).full_name() == *name);
             if let Some(index) = named {
-                let is_first = schema.is_labelled(own, branches[index]) && !self.is_default;
+                let is_first = (schema.is_labelled(own, branches[index]) || own.overlap.is_some()) && !self.is_default;
                 candidates.insert(if is_first { 0 } else { candidates.len() }, (index, inner));
             }
         }
@@ -128,7 +136,7 @@ impl Writer<'_> {
     }
 
     fn scalar(&mut self, own: &Type, value: &Json) -> Option<()> {
-        let integer = || value.as_number::<i64>().or_else(|| own.logical?.time_value(value.as_str()?));
+        let integer = || whole_number(value).or_else(|| own.logical?.time_value(value.as_str()?));
         let real = || match value {
             Json::Number(digits) => Some(digits.as_str()),
             _ => value.as_str().filter(|text| self.is_default || ["NaN", "Infinity", "-Infinity"].contains(text)),
@@ -140,12 +148,18 @@ impl Writer<'_> {
             (Kind::Int, _) => put_varlong(self.out, i32::try_from(integer()?).ok()?.into()),
             (Kind::Long, _) => put_varlong(self.out, integer()?),
             (Kind::Float, _) => {
-                let number: f32 = real()?.parse().ok()?;
+                let number: f32 =
+                    real()?.parse().ok().filter(|it| self.is_default || is_in_range(value, f64::from(*it)))?;
                 self.out.extend(number.to_le_bytes());
             }
             (Kind::Double, _) => {
-                let number: f64 = real()?.parse().ok()?;
+                let number: f64 = real()?.parse().ok().filter(|it| self.is_default || is_in_range(value, *it))?;
                 self.out.extend(number.to_le_bytes());
+            }
+            (Kind::String, Json::Text(text))
+                if is_uuid(own) && !self.is_default && uuid::Uuid::parse_str(text).is_err() =>
+            {
+                return None;
             }
             (Kind::String, Json::Text(text)) => self.bytes(text.as_bytes()),
             (Kind::Enum { symbols, .. }, Json::Text(symbol)) => self.length(symbols.get_index_of(symbol)?),
@@ -184,10 +198,31 @@ impl Writer<'_> {
     }
 }
 
+/// Also `1200.0` and `12e2`.
+fn whole_number(value: &Json) -> Option<i64> {
+    const MAX_DIGITS: u32 = 19;
+
+    let Json::Number(digits) = value else { return None };
+    digits.parse().ok().or_else(|| decimal_text(&decimal_bytes(digits, MAX_DIGITS, 0)?, 0).parse().ok())
+}
+
+/// False if a number has become an infinity or zero.
+fn is_in_range(value: &Json, parsed: f64) -> bool {
+    let Json::Number(digits) = value else { return true };
+    let mut mantissa = digits.bytes().take_while(|digit| !matches!(digit, b'e' | b'E'));
+
+    parsed.is_finite() && (parsed != 0.0 || !mantissa.any(|digit| matches!(digit, b'1'..=b'9')))
+}
+
+fn is_uuid(own: &Type) -> bool {
+    own.properties.get("logicalType").and_then(Json::as_str) == Some("uuid")
+}
+
 fn describe(own: &Type) -> String {
     match (own.logical, &own.kind) {
         (Some(Logical::Decimal { precision, scale }), _) => format!("a decimal({precision}, {scale})"),
         (Some(Logical::Uuid), _) => "a UUID".to_owned(),
+        (None, Kind::String) if is_uuid(own) => "a UUID".to_owned(),
         (Some(Logical::Date), _) => "a date such as 2026-01-31".to_owned(),
         (Some(Logical::Time(digits)), _) => format!("a time such as 08:00:00, with up to {digits} decimals"),
         (Some(Logical::Timestamp(digits)), _) => {

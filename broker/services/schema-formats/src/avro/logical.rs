@@ -1,6 +1,7 @@
 //! Avro's logical types, and their text in JSON.
 
 use jiff::civil::{Date, DateTime, Time, date};
+use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 use num_bigint::{BigInt, Sign};
@@ -68,10 +69,15 @@ impl Logical {
     pub fn time_value(self, text: &str) -> Option<i64> {
         let since_epoch = |time: DateTime| time.duration_since(EPOCH.into());
         let (elapsed, digits) = match self {
-            Logical::Date => return Some(text.parse::<Date>().ok()?.duration_since(EPOCH).as_secs() / SECONDS_PER_DAY),
+            Logical::Date => {
+                let midnight = local(text).filter(|it| it.time() == Time::midnight())?;
+                return Some(since_epoch(midnight).as_secs() / SECONDS_PER_DAY);
+            }
+            // The parser would drop a date and an offset.
+            Logical::Time(_) if text.trim_end_matches("+00:00").contains(['+', '-', '[']) => return None,
             Logical::Time(digits) => (text.parse::<Time>().ok()?.duration_since(Time::midnight()), digits),
             Logical::Timestamp(digits) => (since_epoch(utc(text)?), digits),
-            Logical::LocalTimestamp(digits) => (since_epoch(text.parse().ok()?), digits),
+            Logical::LocalTimestamp(digits) => (since_epoch(local(text)?), digits),
             Logical::Decimal { .. } | Logical::Uuid => return None,
         };
 
@@ -81,10 +87,18 @@ impl Logical {
     }
 }
 
+/// `None` with an offset or a time zone, which the value would lose.
+fn local(text: &str) -> Option<DateTime> {
+    let pieces = Pieces::parse(text).ok()?;
+    let is_local = pieces.to_numeric_offset().is_none_or(|offset| offset == Offset::UTC)
+        && pieces.time_zone_annotation().is_none();
+    text.parse().ok().filter(|_| is_local)
+}
+
 /// A `Timestamp` ends a day before the last `DateTime`.
 fn utc(text: &str) -> Option<DateTime> {
     match text.strip_suffix('Z') {
-        Some(local) => local.parse().ok(),
+        Some(rest) => local(rest),
         None => Some(Offset::UTC.to_datetime(text.parse::<Timestamp>().ok()?)),
     }
 }

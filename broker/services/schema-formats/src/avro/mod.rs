@@ -9,5 +9,6 @@ mod model;
 mod parse;
 mod print;
 mod shape;
+mod unions;
 
 pub use model::AvroSchema;

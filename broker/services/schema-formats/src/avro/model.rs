@@ -1,5 +1,6 @@
 //! A parsed Avro schema.
 
+use std::collections::HashSet;
 use std::fmt;
 
 use indexmap::{IndexMap, IndexSet};
@@ -28,6 +29,17 @@ pub struct Type {
     pub logical: Option<Logical>,
     /// Of a union.
     pub has_several_objects: bool,
+    /// Of a union with several branches for texts or for numbers.
+    pub overlap: Option<Box<Overlap>>,
+}
+
+#[derive(Debug)]
+pub struct Overlap {
+    /// The branch that a text, an integer and a fraction without a label mean.
+    pub unlabelled: [Option<TypeId>; 3],
+    pub labels: HashSet<String>,
+    /// Whether one type of column holds the values of all branches.
+    pub has_column_type: bool,
 }
 
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use indexmap::{IndexMap, IndexSet};
 
 use super::logical::Logical;
-use super::model::{AvroSchema, Field, Kind, Name, Named, Type, TypeId};
+use super::model::{AvroSchema, Field, Kind, Name, Named, Overlap, Type, TypeId};
 use crate::comparison::Effort;
 use crate::error::{SchemaError, excerpt};
 use crate::json::{Json, Members};
@@ -61,8 +61,9 @@ impl<'a> Parser<'a> {
         let logical = Logical::of(kind.name(), &properties);
         let branches = if let Kind::Union(branches) = &kind { &branches[..] } else { &[] };
         let has_several_objects = branches.iter().filter(|id| self.types[**id].kind.is_object()).count() > 1;
+        let overlap = Overlap::of(&self.types, branches);
 
-        self.types.push(Type { kind, named, properties, logical, has_several_objects });
+        self.types.push(Type { kind, named, properties, logical, has_several_objects, overlap });
         self.types.len() - 1
     }
 

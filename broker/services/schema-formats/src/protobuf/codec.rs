@@ -4,50 +4,46 @@
 //! count:varint index:varint*  │  0 for the first message of the file
 //! ```
 
-use std::io;
-
+use bytes::Bytes;
 use millrace_records::record::{SliceSource, Source, put_varint, read_varint};
-use prost::Message;
-use prost_reflect::{DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{DynamicMessage, MessageDescriptor};
 
 use super::schema::ProtobufSchema;
-use super::similar_names::WrittenName;
+use super::{json, wire};
 use crate::error::{DataError, excerpt};
-use crate::limits::MAX_DECODED_BYTES;
 
 /// A parsed message can take fifty times its size.
 const MAX_MESSAGE_BYTES: usize = 4 << 20;
-
-/// With every field that has a value by default.
-const JSON: SerializeOptions = SerializeOptions::new().stringify_64_bit_integers(false).skip_default_fields(false);
+/// The types that are tried for one message.
+const MAX_CANDIDATES: usize = 8;
 
 impl ProtobufSchema {
     /// The type that a payload names, and the rest of the payload.
     pub fn message_of<'a>(&self, payload: &'a [u8]) -> Result<(MessageDescriptor, &'a [u8]), DataError> {
+        if payload.len() > MAX_MESSAGE_BYTES {
+            return Err(DataError(format!("the message has more than {MAX_MESSAGE_BYTES} bytes")));
+        }
+
         let unknown = || DataError::new("the message indexes name no message of the schema");
         let mut source = SliceSource::new(payload);
         let mut next = || read_varint(&mut source).ok().and_then(|it| usize::try_from(it).ok()).ok_or_else(unknown);
 
         let count = next()?;
-        let mut message = self.file.messages().nth(if count == 0 { 0 } else { next()? }).ok_or_else(unknown)?;
+        let mut candidates = Vec::from_iter(self.file.messages().nth(if count == 0 { 0 } else { next()? }));
         for _ in 1..count {
-            let child = message.child_messages().nth(next()?);
-            message = child.ok_or_else(unknown)?;
+            let index = next()?;
+            candidates = candidates.iter().flat_map(|parent| children_at(parent, index)).take(MAX_CANDIDATES).collect();
         }
-        Ok((message, &payload[source.position() as usize..]))
+
+        let bytes = &payload[source.position() as usize..];
+        let fitting = candidates.iter().find(|kind| candidates.len() == 1 || has_all_fields(kind, bytes));
+        Ok((fitting.or(candidates.first()).ok_or_else(unknown)?.clone(), bytes))
     }
 
     pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
-        if payload.len() > MAX_MESSAGE_BYTES {
-            return Err(DataError(format!("the message has more than {MAX_MESSAGE_BYTES} bytes")));
-        }
-
         let (kind, bytes) = self.message_of(payload)?;
-        let message = DynamicMessage::decode(kind, bytes).map_err(DataError::new)?;
-        let mut serializer = serde_json::Serializer::new(Bounded(Vec::new()));
-        let options = JSON.use_proto_field_name(self.written_name == WrittenName::Name);
-        message.serialize_with_options(&mut serializer, &options).map_err(DataError::new)?;
-        String::from_utf8(serializer.into_inner().0).map_err(DataError::new)
+        let message = DynamicMessage::decode(kind, Bytes::copy_from_slice(bytes)).map_err(DataError::new)?;
+        json::write(&message, self.written_name)
     }
 
     /// By its full or its simple name. Without a name, the first one.
@@ -73,21 +69,22 @@ impl ProtobufSchema {
         for index in indexes {
             put_varint(out, *index);
         }
-        message.encode(out).map_err(DataError::new)
+        out.extend(wire::encode(message)?);
+        Ok(())
     }
 }
 
-struct Bounded(Vec<u8>);
+/// The nested messages that an index can mean, the likeliest first. Clients disagree on whether it counts the entries of
+/// maps, and normalization moves those.
+fn children_at(parent: &MessageDescriptor, index: usize) -> impl Iterator<Item = MessageDescriptor> {
+    let (entries, messages): (Vec<_>, Vec<_>) = parent.child_messages().partition(MessageDescriptor::is_map_entry);
+    let exact = parent.child_messages().nth(index).filter(|child| !child.is_map_entry());
 
-impl io::Write for Bounded {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.0.len() > MAX_DECODED_BYTES {
-            return Err(io::Error::other(format!("the value has more than {MAX_DECODED_BYTES} bytes as JSON")));
-        }
-        self.0.write(bytes)
-    }
+    let others =
+        (index.saturating_sub(entries.len())..=index).rev().filter_map(move |index| messages.get(index).cloned());
+    exact.clone().into_iter().chain(others.filter(move |other| Some(other) != exact.as_ref()))
+}
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+fn has_all_fields(kind: &MessageDescriptor, bytes: &[u8]) -> bool {
+    DynamicMessage::decode(kind.clone(), bytes).is_ok_and(|message| message.unknown_fields().next().is_none())
 }

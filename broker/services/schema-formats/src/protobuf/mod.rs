@@ -6,11 +6,13 @@ mod compatibility;
 mod descriptor;
 mod file;
 mod imports;
+mod json;
 mod normalize;
 mod options;
 mod print;
 mod schema;
 mod shape;
 mod similar_names;
+mod wire;
 
 pub use schema::ProtobufSchema;

@@ -7,7 +7,7 @@ use crate::comparison::{Difference, Effort, Policy, Sides};
 use crate::error::{DataError, SchemaError};
 use crate::json_schema::JsonSchema;
 use crate::protobuf::ProtobufSchema;
-use crate::shape::Shape;
+use crate::shape::{Purpose, Shape};
 use crate::source::{Checks, SchemaKind, Source, Style};
 
 #[derive(Debug)]
@@ -94,8 +94,12 @@ impl Schema {
     /// # Errors
     /// The payload was not written with this schema, or exceeds a limit.
     pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
+        self.decode_for(payload, Purpose::Text)
+    }
+
+    pub(crate) fn decode_for(&self, payload: &[u8], purpose: Purpose) -> Result<String, DataError> {
         match &self.0 {
-            Parsed::Avro(schema) => schema.decode(payload),
+            Parsed::Avro(schema) => schema.decode(payload, purpose),
             Parsed::Protobuf(schema) => schema.decode(payload),
             Parsed::Json(_) => {
                 let text = str::from_utf8(payload).map_err(DataError::new)?;

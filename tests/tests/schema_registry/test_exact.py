@@ -1,0 +1,200 @@
+"""`produce` stores its input exactly or refuses it, and `consume --decode` hides nothing. Others' libraries decide."""
+
+import base64
+import io
+import json
+import math
+import random
+import struct
+from datetime import date
+from decimal import Decimal
+
+import fastavro
+from google.protobuf import (
+    any_pb2,
+    descriptor_pool,
+    duration_pb2,
+    json_format,
+    message_factory,
+    struct_pb2,
+    timestamp_pb2,
+    wrappers_pb2,
+)
+from test_command import fail, succeed
+from test_registry_support import create_topic, field, ok, produce, read, record, register
+
+DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
+DATE = {"type": "int", "logicalType": "date"}
+IMPORTS = "".join(f'import "google/protobuf/{name}.proto";' for name in ("any", "struct", "timestamp", "wrappers"))
+
+
+def topic(name, schema, *kind):
+    create_topic(name)
+    return register(f"{name}-value", schema, *kind)
+
+
+def decoded(name, number, payloads):
+    errors = produce(name, [{"value": b"\0" + number.to_bytes(4, "big") + payload} for payload in payloads])
+    assert not any(errors), errors
+    return succeed("consume", name, "--decode").splitlines()
+
+
+def encoded(name, lines):
+    succeed("produce", name, "--value-format", "schema", stdin="\n".join(lines))
+    return [message.value()[5:] for message in read(name)[-len(lines) :]]
+
+
+def refuses(name, line, part):
+    fail(part, "produce", name, "--value-format", "schema", stdin=line)
+
+
+def avro(schema, value):
+    out = io.BytesIO()
+    fastavro.schemaless_writer(out, schema, value)
+    return out.getvalue()
+
+
+def message_topic(name, fields):
+    """Returns the schema's id, and Protobuf's own class of its message."""
+    number = topic(name, f'syntax = "proto3"; package {name}; {IMPORTS} message M {{ {fields} }}', "PROTOBUF")
+    serialized = base64.b64decode(ok("GET", f"/schemas/ids/{number}?format=serialized")["schema"])
+
+    pool = descriptor_pool.DescriptorPool()
+    for module in (any_pb2, struct_pb2, timestamp_pb2, wrappers_pb2):
+        pool.AddSerializedFile(module.DESCRIPTOR.serialized_pb)
+    return number, message_factory.GetMessageClass(pool.AddSerializedFile(serialized).message_types_by_name["M"])
+
+
+def test_a_value_takes_the_branch_that_holds_it_exactly():
+    cases = [
+        (["bytes", "string"], "paid"),
+        (["double", "long"], 9007199254740993),
+        (["null", DECIMAL, "string"], "007"),
+        (["null", "double", "string"], "NaN"),
+        ("int", 1200.0),
+    ]
+    schema = record("Exact", *(field(f"f{index}", kind) for index, (kind, _) in enumerate(cases)))
+    value = {f"f{index}": given for index, (_, given) in enumerate(cases)}
+    topic("exact", schema)
+
+    [stored] = encoded("exact", [json.dumps(value)])
+    assert fastavro.schemaless_reader(io.BytesIO(stored), schema) == value
+
+
+def test_what_a_type_cannot_hold_is_refused_by_name():
+    cases = [
+        ("float", "1e39"),
+        ("double", "1e999"),
+        ("float", "1e-60"),
+        ("int", "1200.5"),
+        ({"type": "long", "logicalType": "local-timestamp-millis"}, '"2026-01-31T08:00:00+05:00"'),
+        ({"type": "int", "logicalType": "time-millis"}, '"08:00:00+05:00"'),
+        ({"type": "int", "logicalType": "time-millis"}, '"2026-01-31T08:00:00"'),
+        (DATE, '"2026-01-31T08:00:00"'),
+        ({"type": "string", "logicalType": "uuid"}, '"not a uuid"'),
+    ]
+    fields = [field(f"f{index}", ["null", kind], default=None) for index, (kind, _) in enumerate(cases)]
+    topic("lossy", record("Lossy", *fields))
+
+    for index, (_, text) in enumerate(cases):
+        refuses("lossy", f'{{"f{index}": {text}}}', f"f{index}: expected")
+
+
+def test_avro_unions_return_to_the_same_bytes():
+    rng = random.Random(1)
+    fields = []
+    samples = {}
+    for index in range(60):
+        branches = [
+            ("null", [None]),
+            rng.choice([("int", [0, -7]), (DATE, [date(2026, 1, 31)])]),
+            ("long", [7, 2**53 + 1]),
+            ("float", [0.1, 1.0, math.inf]),
+            ("double", [0.1, 1.0, 1e300, -math.inf]),
+            rng.choice([("bytes", [b"", b"\xa5\xa8\x9d"]), (DECIMAL, [Decimal("7.00")])]),
+            ("string", ["paid", "007", "Infinity", "2026-01-31", ""]),
+            ({"type": "enum", "name": f"E{index}", "symbols": ["paid"]}, ["paid"]),
+            ({"type": "map", "values": "string"}, [{}, {"bytes": "paid"}, {"string": "x"}, {"map": "x"}]),
+        ]
+        chosen = rng.sample(branches, rng.randint(2, 6))
+        fields.append(field(f"f{index}", [kind for kind, _ in chosen]))
+        samples[index] = [avro("int", at) + avro(kind, it) for at, (kind, values) in enumerate(chosen) for it in values]
+
+    payloads = [b"".join(rng.choice(each) for each in samples.values()) for _ in range(100)]
+    lines = decoded("unions", topic("unions", record("Unions", *fields)), payloads)
+    assert encoded("unions", lines) == payloads
+
+
+def test_protobuf_json_means_the_same_to_its_library():
+    number, kind = message_topic(
+        "seeded",
+        """map<string, int32> counts = 1; map<sint64, M> children = 2; repeated double reals = 3; uint64 big = 4;
+        google.protobuf.DoubleValue wrapped = 5; google.protobuf.Struct extra = 6; google.protobuf.Timestamp at = 7;
+        repeated google.protobuf.Any packed = 8; optional float small = 9; bytes raw = 10;""",
+    )
+    rng = random.Random(2)
+
+    def sample(depth):
+        message = kind(big=rng.getrandbits(64), small=rng.choice([0, rng.random()]), raw=rng.randbytes(4))
+        message.counts.update({key: rng.randint(-2, 2) for key in rng.sample(["", "a", "b", "[", "é"], 4)})
+        message.reals.append(struct.unpack("<d", rng.randbytes(7) + b"\x41")[0])
+        message.wrapped.value = rng.choice([0, 0.1, math.inf, -math.inf])
+        message.extra.update({"list": [None, 1.5, "x", {}], "flag": False})
+        message.at.FromMicroseconds(rng.getrandbits(50))
+        message.packed.add().Pack(rng.choice([message.wrapped, message.at, kind(big=1)]))
+        for key in rng.sample(range(-3, 3), depth):
+            message.children[key].CopyFrom(sample(depth - 1))
+        return message
+
+    messages = [sample(2) for _ in range(30)]
+    lines = decoded("seeded", number, [b"\0" + message.SerializeToString() for message in messages])
+    assert [json_format.Parse(line, kind(), descriptor_pool=kind.DESCRIPTOR.file.pool) for line in lines] == messages
+    assert [kind.FromString(payload[1:]) for payload in encoded("seeded", lines)] == messages
+
+
+def test_equal_maps_have_equal_bytes():
+    message_topic("maps", "map<string, int32> counts = 1; google.protobuf.Any packed = 2;")
+    counts = {"counts": dict.fromkeys("abcdef", 1)}
+    assert len(set(encoded("maps", [json.dumps({**counts, "packed": {"@type": "/maps.M", **counts}})] * 8))) == 1
+
+
+def test_a_required_field_is_required():
+    topic("required", 'syntax = "proto2"; message M { required string id = 1; repeated M more = 2; }', "PROTOBUF")
+    refuses("required", "{}", "the required field id")
+    refuses("required", '{"id": "", "more": [{}]}', "more: the required field id")
+
+
+def test_what_protobuf_json_cannot_express_is_shown_beside_the_rest():
+    number, kind = message_topic("partial", "repeated google.protobuf.Any all = 1; google.protobuf.Timestamp at = 2;")
+    message = kind(all=[{}, {"type_url": "/other.M", "value": b"\x08\x01"}], at={"seconds": 2**40})
+    message.all.add().Pack(duration_pb2.Duration(seconds=3))
+
+    [line] = decoded("partial", number, [b"\0" + message.SerializeToString() + b"\x18\x07\x22\x01n"])
+    assert json.loads(line) == {
+        "all": [{}, {"type_url": "/other.M", "value": "CAE="}, {"@type": message.all[2].type_url, "value": "3s"}],
+        "at": {"seconds": 2**40, "nanos": 0},
+        "@unknown": {"3": [7], "4": ["bg=="]},
+    }
+    refuses("partial", '{"@unknown": {"3": [7]}}', "@unknown")
+
+
+def test_a_message_index_may_count_map_entries_or_not():
+    paid = "message Paid { string who = 1; string note = 2; int64 cents = 3; }"
+    nested = f"{paid} message Shipped {{ string carrier = 1; }}"
+    tags = "map<string, string> tags = 1;"
+
+    for name, fields in [("written", tags + nested), ("normalized", nested + tags)]:
+        number, kind = message_topic(name, fields)
+        payload = kind.Paid(who="ann", note="n", cents=1250).SerializeToString()
+        lines = decoded(name, number, [b"\x04\x00" + index + payload for index in (b"\x00", b"\x02")])
+        assert lines == ['{"who":"ann","note":"n","cents":1250}'] * 2, lines
+
+
+def test_messages_inside_any_count_as_levels():
+    number, kind = message_topic("deep", "google.protobuf.Any inner = 1;")
+    payload = b""
+    for _ in range(5000):
+        payload = kind(inner={"type_url": "/deep.M", "value": payload}).SerializeToString()
+
+    produce("deep", [{"value": b"\0" + number.to_bytes(4, "big") + b"\0" + payload}])
+    fail("more than 100 levels", "consume", "deep", "--value-format", "schema")
