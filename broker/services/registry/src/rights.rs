@@ -8,7 +8,7 @@ use millrace_metadata::names::SUBJECT_PREFIX;
 use millrace_security::{Authorizer, CLUSTER_NAME, Decision, Operation, Principal, ResourceKind, Subject};
 
 use crate::error::{Code, RegistryError, Result};
-use crate::model::subject::{DEFAULT_CONTEXT, context_of};
+use crate::model::subject::{DEFAULT_CONTEXT, context_of, split};
 use crate::state::{State, Version};
 
 /// The referring versions that one check visits.
@@ -62,8 +62,26 @@ impl Rights {
     /// The ACLs of the subject and of its topic both count, and a denial by either takes precedence. Only a subject that
     /// neither protects is open.
     pub fn allows(&self, operation: Operation, subject: &str) -> bool {
+        if self.lacks_shadowed(operation, subject).is_some() {
+            return false;
+        }
+
         let verdicts = self.verdicts(operation, subject);
         !verdicts.contains(&Verdict::Denied) && (verdicts.contains(&Verdict::Allowed) || verdicts == [Verdict::Open; 2])
+    }
+
+    /// A lookup of a topic's subject also finds its name in other contexts, so a change there needs the same right.
+    /// Returns that subject if the caller lacks the right.
+    fn lacks_shadowed<'a>(&self, operation: Operation, subject: &'a str) -> Option<&'a str> {
+        let (context, name) = split(subject);
+        let is_change = !matches!(operation, Operation::Describe | Operation::DescribeConfigs);
+        (context != DEFAULT_CONTEXT && is_change && topic_of(name).is_some() && !self.allows(operation, name))
+            .then_some(name)
+    }
+
+    /// Whether an ACL denies reading the subject, even through a reference.
+    pub fn denies(&self, subject: &str) -> bool {
+        self.verdicts(Operation::Describe, subject).contains(&Verdict::Denied)
     }
 
     pub fn require(&self, operation: Operation, subject: &str) -> Result<()> {
@@ -72,6 +90,7 @@ impl Rights {
 
     /// Writes the denial to the audit log too.
     pub fn deny(&self, operation: Operation, subject: &str) -> RegistryError {
+        let subject = self.lacks_shadowed(operation, subject).unwrap_or(subject);
         let resource = format!("{SUBJECT_PREFIX}{subject}");
         self.authorizer.report_denial(self.subject(), operation, ResourceKind::Topic, &resource, Decision::NotAllowed);
 
@@ -101,7 +120,7 @@ impl Rights {
         if self.allows(Operation::Describe, &version.subject) {
             return true;
         }
-        if self.verdicts(Operation::Describe, &version.subject).contains(&Verdict::Denied) {
+        if self.denies(&version.subject) {
             return false;
         }
 

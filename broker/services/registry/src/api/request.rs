@@ -1,5 +1,6 @@
 //! What a handler receives: the parts of the path, the query, the body and the caller's rights.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use crate::error::{Code, RegistryError, Result};
 use crate::messages::SchemaRequest;
 use crate::model::subject::{context_of, qualify};
 use crate::rights::Rights;
-use crate::state::State;
+use crate::state::{State, Version};
 
 pub struct Request {
     /// From `/contexts/CONTEXT/…`, or the default one.
@@ -91,6 +92,32 @@ impl Request {
                 self.rights.require(Operation::Describe, &target)?;
             }
         }
+
+        self.require_references(
+            state,
+            schema.references.iter().filter_map(|it| referenced(state, subject, it)).map(|it| &**it),
+        )?;
         Ok(schema)
+    }
+
+    /// For a response that quotes what these versions reference, directly or not.
+    pub fn require_references<'a>(
+        &self,
+        state: &'a State,
+        versions: impl IntoIterator<Item = &'a Version>,
+    ) -> Result<()> {
+        let mut seen = HashSet::new();
+        let mut pending = Vec::from_iter(versions);
+
+        while let Some(version) = pending.pop() {
+            let targets = version.definition.references.iter().filter_map(|it| referenced(state, &version.subject, it));
+            for target in targets.filter(|target| seen.insert((&target.subject, target.number))) {
+                if self.rights.denies(&target.subject) {
+                    return Err(self.rights.deny(Operation::Describe, &target.subject));
+                }
+                pending.push(target);
+            }
+        }
+        Ok(())
     }
 }

@@ -54,6 +54,7 @@ pub fn formatted(request: &Request, state: &State, version: &Version) -> Result<
         _ => None,
     };
     if let Some(style) = style {
+        request.require_references(state, [version])?;
         let schema = parse(state, &version.subject, &version.definition, Checks::Lenient, &mut Effort::default())?;
         response.schema = schema.print(style)?;
     }

@@ -101,6 +101,8 @@ pub fn with_metadata(request: &Request, state: &State) -> Result<Body> {
 pub fn register(request: &Request, state: &State) -> Result<Change> {
     let subject = request.subject(state);
     let schema = request.schema(state, &subject)?;
+    // An incompatibility names the fields of the earlier versions.
+    request.require_references(state, state.live_versions(&subject).map(|version| &**version))?;
     let (version, entries) = decide::register(state, &subject, &schema, request.flag("normalize"))?;
 
     // All subjects of a context share its ids. A chosen one can be the last, or that of a deleted schema.
@@ -133,6 +135,7 @@ pub fn check(request: &Request, state: &State) -> Result<Body> {
         None if request.parts.len() > 1 => versions = versions.pop().into_iter().collect(),
         None => {}
     }
+    request.require_references(state, versions.iter().map(|version| &***version))?;
 
     let schema = request.schema(state, &subject)?;
     let checked = Candidate::new(state, &subject, &schema, request.flag("normalize")).and_then(|mut candidate| {

@@ -1,10 +1,12 @@
 //! The topic `_schemas`: its leader, its creation, and the settings that it needs.
 
+use std::sync::Arc;
+
 use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::config::{BrokerDefaults, TopicConfig};
 use millrace_metadata::features::{self, SCHEMA_REGISTRY};
 use millrace_metadata::names::SCHEMAS;
-use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply, TopicId};
+use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply, TopicId, TopicImage};
 
 const PARTITION: i32 = 0;
 /// Holds the largest schema with every character escaped.
@@ -20,13 +22,18 @@ pub struct Leadership {
 impl Leadership {
     /// `None` without the topic.
     pub fn of(image: &Image) -> Option<Leadership> {
-        let topic = image.topic(SCHEMAS)?;
+        let topic = own_topic(image)?;
         Some(Leadership { topic: topic.id, epoch: topic.partition(PARTITION)?.leader_epoch })
     }
 }
 
+/// An earlier release let a user of Kinesis create a stream of this name, whose records must not become schemas.
+fn own_topic(image: &Image) -> Option<&Arc<TopicImage>> {
+    image.topic(SCHEMAS).filter(|topic| topic.owner.is_none())
+}
+
 pub fn route(cluster: &Cluster, image: &Image) -> Option<Route> {
-    Some(cluster.route(image.topic(SCHEMAS)?, PARTITION))
+    Some(cluster.route(own_topic(image)?, PARTITION))
 }
 
 fn rejected(why: String) -> ClusterError {
@@ -37,6 +44,9 @@ fn rejected(why: String) -> ClusterError {
 pub fn check_writable(image: &Image, defaults: &BrokerDefaults) -> Result<(), ClusterError> {
     features::require(image, SCHEMA_REGISTRY, "Changes to the schema registry")?;
     let Some(topic) = image.topic(SCHEMAS) else { return Ok(()) };
+    if topic.owner.is_some() {
+        return Err(rejected("a Kinesis stream has its name; delete that stream".to_owned()));
+    }
     if topic.is_read_only() {
         return Err(rejected(
             "a link copies it; change the source's registry, or run `millrace link promote`".to_owned(),
