@@ -231,6 +231,11 @@ impl<N: Node + ?Sized> Cx<N> {
         self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
     }
 
+    /// As [`Cx::is_topic_visible`], for a text that may quote its records.
+    pub fn is_topic_readable(&self, topic: &str) -> bool {
+        self.node().authorizer().would_allow(self.subject(), Operation::Read, ResourceKind::Topic, topic)
+    }
+
     /// As [`Cx::is_topic_visible`].
     pub fn is_group_visible(&self, group: &str) -> bool {
         self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Group, group)

@@ -3,7 +3,7 @@
 use millrace_leases::PARTITION;
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::extensions::{DescribeAwsConsumersRequest, DescribeAwsConsumersResponse};
+use millrace_wire::extensions::{AwsConsumer, DescribeAwsConsumersRequest, DescribeAwsConsumersResponse};
 
 use crate::{Cx, Response};
 
@@ -23,7 +23,7 @@ fn describe(cx: &Cx, name: Option<&str>) -> DescribeAwsConsumersResponse {
     let mappings = broker.hooks.aws_consumers.mappings(&image, name).into_iter();
     let mut response = DescribeAwsConsumersResponse {
         coordinator: image.lease_topic().and_then(|topic| topic.partition(PARTITION)).map_or(-1, |state| state.leader),
-        consumers: mappings.filter(|(group, _)| is_visible(group)).map(|(_, mapping)| mapping).collect(),
+        consumers: mappings.filter(|(group, _)| is_visible(group)).map(|(_, mapping)| redacted(cx, mapping)).collect(),
         ..Default::default()
     };
 
@@ -44,4 +44,12 @@ fn failed(error: ErrorCode) -> DescribeAwsConsumersResponse {
 
 pub fn refuse(_: &DescribeAwsConsumersRequest, _: i16, error: ErrorCode) -> DescribeAwsConsumersResponse {
     failed(error)
+}
+
+fn redacted(cx: &Cx, mut mapping: AwsConsumer) -> AwsConsumer {
+    let source = mapping.shards.iter().find_map(|shard| shard.topic.as_deref());
+    if !source.is_some_and(|topic| cx.is_topic_readable(topic)) {
+        mapping.error = mapping.error.map(|error| cx.broker.hooks.aws_consumers.redact(&error));
+    }
+    mapping
 }

@@ -18,6 +18,11 @@ pub trait AwsConsumers: Send + Sync {
     /// Each with the group name in its ACLs. With a `name`, only that one.
     fn mappings(&self, image: &Image, name: Option<&str>) -> Vec<(String, AwsConsumer)>;
 
+    /// A mapping's error for a user who may not read its source.
+    fn redact(&self, _error: &str) -> String {
+        "the mapping fails".to_owned()
+    }
+
     /// The partition and the lowest hash key of each open shard. `None` if the topic is not a Kinesis stream.
     fn starting_hash_keys(&self, image: &Image, topic: &str) -> Option<Vec<(i32, u128)>>;
 }

@@ -94,6 +94,8 @@ def test_invalid_mappings_are_refused():
         ("SQS and SNS", on_failure("arn:aws:sqs:eu-west-1:000000000000:queue")),
         ("absent does not exist", on_failure("kafka://absent")),
         ("Invalid filter pattern", filters({"data": {"a": 1}})),
+        ("empty prefix", filters({"data": {"a": [{"anything-but": {"prefix": ""}}]}})),
+        ("empty range", filters({"data": {"a": [{"numeric": [">", 5, "<", 5]}]}})),
         ("at least 60", {"MaximumRecordAgeInSeconds": 5}),
         ("ParallelizationFactor of 1", {"TumblingWindowInSeconds": 5, "ParallelizationFactor": 2}),
         ("StartingPositionTimestamp", {"StartingPosition": "AT_TIMESTAMP"}),
@@ -238,6 +240,21 @@ def test_a_disabled_mapping_continues_where_it_stopped():
 
     awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
     function.receives("a", "b")
+
+
+def test_a_filter_skips_only_what_it_has_understood():
+    function = Function("understood")
+    notes = [r'"cut \ud83d"', "1e400", "[" * 200 + "]" * 200]
+    passing = [f'{{"type":"buy","note":{note}}}' for note in notes] + ['{"state":{"ip":"10.0.0.7"}}']
+    stream("understood", '{"state":{"ip":"10.0.1.7"}}', *passing)
+
+    create("understood", **filters({"data": {"type": ["buy"]}}, {"data": {"state.ip": [{"cidr": "10.0.0.0/24"}]}}))
+    function.receives(*passing)
+
+
+def test_a_stream_cannot_take_the_place_of_the_schema_registry():
+    with fails("InvalidArgumentException", "internal topic"):
+        stream("_schemas")
 
 
 def test_filters():

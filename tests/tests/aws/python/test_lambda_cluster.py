@@ -182,3 +182,15 @@ def rights_of_the_caller_decide_what_a_mapping_reads_and_writes():
     with fails(DENIED, "Topic secret"):
         writer.update_event_source_mapping(UUID=hidden, **on_failure("arn:aws:s3:::stolen"))
     assert user("nobody").list_event_source_mappings()["EventSourceMappings"] == []
+
+    def quote(_):
+        raise HandlerError("invalid card 4111")
+
+    def result(caller):
+        listed = caller.list_event_source_mappings()["EventSourceMappings"]
+        return next(it["LastProcessingResult"] for it in listed if it["UUID"] == hidden)
+
+    function.handler = quote
+    admin.put_record(StreamName="secret", PartitionKey="k", Data=b"4111")
+    wait_for("the problem", lambda: "invalid card 4111" in result(user("admin")))
+    assert result(writer) == "PROBLEM: Lambda.FunctionError: Function call failed"

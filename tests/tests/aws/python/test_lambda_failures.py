@@ -42,6 +42,23 @@ def reports(name):
     return [json.loads(body) for body in objects(name).values()]
 
 
+def test_an_emulator_reports_a_failure_in_the_body_alone():
+    bodies = [
+        rb'{"errorType":"SyntaxError","errorMessage":"Unexpected token \ud83d"}',
+        b'{"errorType":"Error","trace":[]}',
+        b'{"errorType":"Error","errorMessage":{"code":1e400}}',
+        b'{"errorType":"Error","errorMessage":"\xff',
+        b'"' + b"x" * (6 << 20) + b'"',
+    ]
+    for index, body in enumerate(bodies):
+        name = f"emulated-{index}"
+        routes[f"/2015-03-31/functions/{name}/invocations"] = lambda _, body=body: (200, body)
+        stream(name, "a")
+
+        wait_for_checkpoint(create(name, MaximumRetryAttempts=0, **bucket(name)))
+        assert [it["requestContext"]["condition"] for it in reports(name)] == ["RetryAttemptsExhausted"], body[:80]
+
+
 def test_a_failing_function_blocks_its_shard_and_is_reported():
     function = Function("blocked", fail_at_poison)
     stream("blocked", "a", "poison", "b")

@@ -56,6 +56,22 @@ impl<'a> MappingCode<'a> {
         }
     }
 
+    /// A function's response can quote records.
+    fn without_response(self, message: &str) -> &str {
+        match self {
+            Self::FunctionError | Self::InvalidResponse | Self::Invoke("InvokeFailed") => "Function call failed",
+            Self::RetryAttemptsExhausted => message.split_once(';').map_or(message, |(position, _cause)| position),
+            _ => message,
+        }
+    }
+
+    /// An encoded error for a log, and for a user who may not read the source.
+    pub fn redact(error: &str) -> String {
+        let (name, message) = error.split_once(SEPARATOR).unwrap_or((error, ""));
+        let code = MappingCode::from_name(name);
+        code.encode(code.without_response(message))
+    }
+
     pub fn encode(self, message: &str) -> String {
         format!("{self}{SEPARATOR}{message}")
     }

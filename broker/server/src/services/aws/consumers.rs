@@ -1,5 +1,6 @@
 //! Lets a broker describe the consumers of the AWS front ends, whether or not it runs those.
 
+use millrace_client::admin::status_text::MappingCode;
 use millrace_core::service_hooks::aws_consumers::AwsConsumers;
 use millrace_leases::LeaseCoordinator;
 use millrace_metadata::{ErrorCode, Image};
@@ -19,6 +20,10 @@ impl AwsConsumers for StoredConsumers {
 
     fn mappings(&self, image: &Image, name: Option<&str>) -> Vec<(String, AwsConsumer)> {
         millrace_lambda::mappings(image, name)
+    }
+
+    fn redact(&self, error: &str) -> String {
+        MappingCode::redact(error)
     }
 
     fn starting_hash_keys(&self, image: &Image, topic: &str) -> Option<Vec<(i32, u128)>> {

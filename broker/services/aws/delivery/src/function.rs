@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use percent_encoding::utf8_percent_encode;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::failure::Failure;
@@ -20,6 +21,7 @@ use crate::settings::{Settings, join};
 pub const MAX_PAYLOAD_BYTES: usize = 6 * 1024 * 1024;
 /// No AWS account has this id, and emulators know their functions only by name.
 const PLACEHOLDER_ACCOUNT: &str = "000000000000";
+const RESPONSE_TOO_LARGE: &str = "Lambda.ResponseTooLarge";
 const EMULATOR_TIMEOUT_MESSAGE: &[u8] = b"Task timed out after ";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,7 +127,12 @@ impl Invoker {
 impl Slot<'_> {
     /// Returns what the function returned.
     pub async fn invoke(self, event: Bytes, timeout: Duration) -> Result<Vec<u8>, InvokeError> {
-        let response = self.send(event, timeout).await.map_err(InvokeError::Request)?;
+        let response = match self.send(event, timeout).await {
+            Ok(response) => response,
+            Err(failure) if failure.code == RESPONSE_TOO_LARGE.into() => return Err(InvokeError::Function(failure)),
+            Err(failure) => return Err(InvokeError::Request(failure)),
+        };
+
         if is_function_error(&response) {
             let cause = match response.json() {
                 RuntimeError { error_type: Some(kind), error_message: Some(text) } => format!("{kind}: {text}"),
@@ -182,7 +189,24 @@ fn is_function_error(response: &Response) -> bool {
     }
 }
 
+/// Their values are not parsed, because a runtime can write half of a surrogate pair.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ErrorMembers {
+    error_type: Option<IgnoredAny>,
+    error_message: Option<IgnoredAny>,
+    #[serde(alias = "stackTrace")]
+    trace: Option<IgnoredAny>,
+}
+
 fn has_error_body(response: &Response) -> bool {
-    let RuntimeError { error_type, error_message } = response.json();
-    (error_type.is_some() && error_message.is_some()) || response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE)
+    if !response.body.trim_ascii_start().starts_with(b"{") {
+        return response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE);
+    }
+
+    match serde_json::from_slice::<ErrorMembers>(&response.body) {
+        Ok(members) => members.error_type.is_some() || (members.error_message.is_some() && members.trace.is_some()),
+        // Python writes NaN into an ordinary result, which ends the parsing too.
+        Err(error) => error.is_eof() || String::from_utf8_lossy(&response.body).contains(r#""errorType""#),
+    }
 }

@@ -206,7 +206,7 @@ impl Origin {
         unpacked.into_iter().any(|each| self.matches_alone(&as_record(each), patterns))
     }
 
-    /// The patterns see the data decoded. JSON that is too complex to parse passes.
+    /// The patterns see the data decoded. JSON passes if it is too complex, or has a value that cannot be compared.
     fn matches_alone(&self, record: &Record, patterns: &[Pattern]) -> bool {
         let bare = Record { value: None, headers: Vec::new(), key: record.key.clone(), ..*record };
         let data = record.value.as_deref().unwrap_or_default();
@@ -214,7 +214,7 @@ impl Origin {
         if is_object && Encoding::Json.structure_bytes(data, MAX_PARSED_BYTES).is_err() {
             return true;
         }
-        let json = is_object.then(|| serde_json::from_slice::<Value>(data).ok()).flatten();
+        let Ok(json) = is_object.then(|| serde_json::from_slice::<Value>(data)).transpose() else { return true };
 
         match &self.kind {
             Kind::Stream(shards, shard) => {

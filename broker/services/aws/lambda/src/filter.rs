@@ -1,7 +1,9 @@
 //! Filter criteria: the JSON patterns of EventBridge.
 
+use std::net::IpAddr;
 use std::ops::{Bound, RangeBounds};
 
+use ipnet::IpNet;
 use serde_json::{Map, Value};
 
 const MAX_DEPTH: usize = 16;
@@ -39,6 +41,7 @@ enum Test {
     Wildcard(Vec<String>),
     Numeric(Vec<(Bound<f64>, Bound<f64>)>),
     AnythingBut(Vec<Test>),
+    Cidr(IpNet),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -76,7 +79,23 @@ impl Pattern {
             Value::Object(_) => Ok(Rule::Nested(name.clone(), Pattern::of(value, depth + 1)?)),
             _ => Err(invalid(format!("{name} must be an object or a list"))),
         };
-        members.iter().map(rule).collect::<Result<_, _>>().map(Pattern)
+        members
+            .iter()
+            .map(|member| rule(member).map(|rule| rule.split_at_dots(depth)))
+            .collect::<Result<_, _>>()
+            .map(Pattern)
+    }
+
+    /// Refuses a comparison that no text or number passes. Stored patterns of earlier releases may have one.
+    pub fn check_satisfiable(&self) -> Result<(), PatternError> {
+        self.0.iter().try_for_each(|rule| match rule {
+            Rule::Or(alternatives) => alternatives.iter().try_for_each(Pattern::check_satisfiable),
+            Rule::Nested(_, pattern) => pattern.check_satisfiable(),
+            Rule::Leaf(name, tests) if tests.iter().any(Test::is_unsatisfiable) => {
+                Err(invalid(format!("{name} has an empty range, or excludes an empty prefix or suffix")))
+            }
+            Rule::Leaf(..) => Ok(()),
+        })
     }
 
     /// Whether a rule at the top, or below `$or`, expects this of the member `name`.
@@ -90,16 +109,69 @@ impl Pattern {
 
     /// The rules for a top-level member pass if `is_skipped` holds for it.
     pub fn matches(&self, event: &Value, is_skipped: &dyn Fn(&str, Expectation) -> bool) -> bool {
+        self.matches_in(&Vec::from_iter(Scope::of(event)), is_skipped)
+    }
+
+    fn matches_in(&self, scopes: &[Scope<'_>], is_skipped: &dyn Fn(&str, Expectation) -> bool) -> bool {
         self.0.iter().all(|rule| match rule {
-            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.matches(event, is_skipped)),
-            Rule::Nested(name, pattern) => {
-                let nested = |value: &Value| pattern.matches(value, &|_, _| false);
-                is_skipped(name, Expectation::Object) || any_element(event.get(name).unwrap_or(&Value::Null), &nested)
-            }
+            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.matches_in(scopes, is_skipped)),
+            Rule::Nested(name, pattern) => is_skipped(name, Expectation::Object) || pattern.matches_below(scopes, name),
             Rule::Leaf(name, tests) => {
-                is_skipped(name, Expectation::Text) || tests.iter().any(|test| test.passes(event.get(name)))
+                let members: Vec<&Value> = scopes.iter().filter_map(|scope| scope.get(name)).collect();
+                is_skipped(name, Expectation::Text) || tests.iter().any(|test| test.passes(&members))
             }
         })
+    }
+
+    /// In a list, one element must pass all rules.
+    fn matches_below(&self, scopes: &[Scope<'_>], name: &str) -> bool {
+        let members = scopes.iter().filter_map(|scope| scope.get(name));
+        let dotted = scopes.iter().map(|scope| scope.below(name));
+        let inner: Vec<Scope<'_>> = dotted.chain(members.clone().filter_map(Scope::of)).collect();
+
+        let mut elements = members.filter_map(Value::as_array).flatten().peekable();
+        if elements.peek().is_none() {
+            return self.matches_in(&inner, &|_, _| false);
+        }
+        elements.any(|element| {
+            any_element(element, &|it| {
+                self.matches_in(&Vec::from_iter(inner.iter().cloned().chain(Scope::of(it))), &|_, _| false)
+            })
+        })
+    }
+}
+
+impl Rule {
+    fn split_at_dots(mut self, depth: usize) -> Rule {
+        if let Rule::Nested(name, _) | Rule::Leaf(name, _) = &mut self
+            && let Some((outer, inner)) = name.split_once('.').filter(|_| depth < MAX_DEPTH)
+        {
+            let outer = outer.to_owned();
+            *name = inner.to_owned();
+            return Rule::Nested(outer, Pattern(vec![self.split_at_dots(depth + 1)]));
+        }
+        self
+    }
+}
+
+/// The members of an object whose names start with `prefix`. AWS takes `{"a.b": 1}` for `{"a": {"b": 1}}`.
+#[derive(Clone)]
+struct Scope<'a> {
+    members: &'a Map<String, Value>,
+    prefix: String,
+}
+
+impl<'a> Scope<'a> {
+    fn of(value: &'a Value) -> Option<Scope<'a>> {
+        Some(Scope { members: value.as_object()?, prefix: String::new() })
+    }
+
+    fn get(&self, name: &str) -> Option<&'a Value> {
+        self.members.get(&format!("{}{name}", self.prefix))
+    }
+
+    fn below(&self, name: &str) -> Scope<'a> {
+        Scope { members: self.members, prefix: format!("{}{name}.", self.prefix) }
     }
 }
 
@@ -135,14 +207,27 @@ impl Test {
             }
             "wildcard" => Ok(Test::Wildcard(wildcard_parts(&text(operand)?))),
             "numeric" => ranges(operand).map(Test::Numeric).ok_or_else(wrong_operand),
+            "cidr" => {
+                text(operand)?.parse().map(Test::Cidr).map_err(|_| invalid("cidr takes a network such as 10.0.0.0/24"))
+            }
             "anything-but" => excluded(operand).map(Test::AnythingBut),
             other => Err(invalid(format!("the operator {other} is not supported"))),
         }
     }
 
-    fn passes(&self, member: Option<&Value>) -> bool {
+    fn is_unsatisfiable(&self) -> bool {
+        match self {
+            Test::AnythingBut(tests) => tests.iter().any(
+                |test| matches!(test, Test::Text { place: Place::Prefix | Place::Suffix, text, .. } if text.is_empty()),
+            ),
+            Test::Numeric(ranges) => ranges.iter().any(|(low, _)| ranges.iter().any(|(_, high)| is_empty(*low, *high))),
+            _ => false,
+        }
+    }
+
+    fn passes(&self, members: &[&Value]) -> bool {
         let has_leaf = |test: &dyn Fn(&Value) -> bool| {
-            member.is_some_and(|it| any_element(it, &|leaf| !leaf.is_object() && test(leaf)))
+            members.iter().any(|it| any_element(it, &|leaf| !leaf.is_object() && test(leaf)))
         };
         match self {
             Test::Exists(exists) => has_leaf(&|_| true) == *exists,
@@ -168,8 +253,19 @@ impl Test {
             Test::Numeric(ranges) => {
                 leaf.as_f64().is_some_and(|number| ranges.iter().all(|range| range.contains(&number)))
             }
+            Test::Cidr(network) => {
+                leaf.as_str().is_some_and(|found| found.parse::<IpAddr>().is_ok_and(|it| network.contains(&it)))
+            }
             Test::AnythingBut(tests) => !tests.iter().any(|test| test.accepts(leaf)),
         }
+    }
+}
+
+fn is_empty(low: Bound<f64>, high: Bound<f64>) -> bool {
+    match (low, high) {
+        (Bound::Included(low), Bound::Included(high)) => low > high,
+        (Bound::Included(low) | Bound::Excluded(low), Bound::Included(high) | Bound::Excluded(high)) => low >= high,
+        (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
     }
 }
 
@@ -266,10 +362,29 @@ mod tests {
     }
 
     #[test]
+    fn dots_nest_names_on_both_sides() {
+        let spellings =
+            [r#"{"a.b.c": [1]}"#, r#"{"a": {"b.c": [1]}}"#, r#"{"a.b": {"c": [1]}}"#, r#"{"a": {"b": {"c": [1]}}}"#];
+
+        for pattern in spellings.map(|text| Pattern::parse(text).unwrap()) {
+            for event in spellings.into_iter().chain([r#"{"a": [{"b.c": 1}]}"#, r#"{"a": {"x": 0}, "a.b": {"c": 1}}"#])
+            {
+                assert!(pattern.matches(&serde_json::from_str(event).unwrap(), &|_, _| false), "{pattern:?} {event}");
+                assert!(!pattern.matches(&serde_json::from_str(&event.replace('1', "2")).unwrap(), &|_, _| false));
+            }
+        }
+    }
+
+    #[test]
     fn invalid_patterns_are_refused() {
-        for pattern in
-            ["", "[]", r#"{"a": 1}"#, r#"{"a": []}"#, r#"{"a": [{"cidr": "::/0"}]}"#, r#"{"a": [{"numeric": [">"]}]}"#]
-        {
+        for pattern in [
+            "",
+            "[]",
+            r#"{"a": 1}"#,
+            r#"{"a": []}"#,
+            r#"{"a": [{"cidr": "::/129"}]}"#,
+            r#"{"a": [{"numeric": [">"]}]}"#,
+        ] {
             assert!(Pattern::parse(pattern).is_err(), "{pattern}");
         }
     }

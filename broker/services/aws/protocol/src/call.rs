@@ -199,6 +199,11 @@ impl Call {
         self.authorizer.would_allow_action(self.subject(), action, arn)
     }
 
+    /// As [`Call::authorize_topic`]. Does not audit.
+    pub fn would_allow_topic(&self, operation: Operation, topic: &str) -> bool {
+        self.authorizer.would_allow(self.subject(), operation, ResourceKind::Topic, topic)
+    }
+
     /// Whether ACLs allow `operation` on a topic. `None` if a policy decides for the user. Does not audit.
     pub fn would_acls_allow(&self, operation: Operation, topic: &str) -> Option<bool> {
         let uses_acls = self.uses_acls();

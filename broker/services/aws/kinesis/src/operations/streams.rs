@@ -13,7 +13,7 @@ use millrace_frontend::cluster::{self, ClusterError};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::features::{MILLRACE_VERSION, STREAM_CONSUMERS};
-use millrace_metadata::names::is_internal;
+use millrace_metadata::names::{SCHEMAS, is_internal};
 use millrace_security::{Operation, is_protected_topic};
 
 use super::names::{self, StreamRef, stream_arn};
@@ -60,7 +60,7 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     let name = input.stream_name.clone();
     names::authorize(&call, &name, Operation::Create)?;
     names::authorize_tags(&call, "kinesis:AddTagsToStream", &name, Operation::Create, input.tags.as_ref())?;
-    if is_internal(&name) || is_protected_topic(&name) {
+    if is_internal(&name) || is_protected_topic(&name) || name == SCHEMAS {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
 

@@ -51,7 +51,8 @@ pub async fn create(lambda: Arc<Lambda>, mut call: Call) -> Result<Response, Err
     let progress = Progress { offsets: start_offsets(&topic, &mapping).await?, ..Progress::default() };
     let changes = vec![store(&image, &mapping, ABSENT)?, put(&format!("{PROGRESS}{uuid}"), ABSENT, &progress)?];
     lambda.cluster.alter(changes).await.map_err(translated)?;
-    call.reply_with_status(202, &describe(&lambda, mapping))
+    let description = describe(&lambda, &call, mapping);
+    call.reply_with_status(202, &description)
 }
 
 /// With the members that cannot be updated.

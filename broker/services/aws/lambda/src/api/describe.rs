@@ -4,22 +4,28 @@ use std::sync::Arc;
 
 use millrace_aws::{Call, Error, Response, paging};
 use millrace_aws_model::lambda::{EventSourceMappingConfiguration, ListEventSourceMappingsResponse};
+use millrace_client::admin::status_text::MappingCode;
 use millrace_frontend::cluster::{load, parse};
 use millrace_security::{Operation, ResourceKind};
 
 use super::lookup::{find, invalid};
 use super::settings::function_arn;
+use super::source::Source;
 use crate::documents::{MAPPINGS, Mapping, PROGRESS, Progress};
 use crate::service::Lambda;
 
 /// The most items in a page, whatever its `MaxItems`.
 const PAGE: usize = 100;
 
-pub fn describe(lambda: &Lambda, mapping: Mapping) -> EventSourceMappingConfiguration {
+pub fn describe(lambda: &Lambda, call: &Call, mapping: Mapping) -> EventSourceMappingConfiguration {
     let (progress, _) =
         load::<Progress>(&lambda.cluster.image(), PROGRESS, mapping.uuid()).ok().flatten().unwrap_or_default();
     let result = match progress.error {
-        Some(error) => format!("PROBLEM: {}: {}", error.code, error.message),
+        Some(error) => {
+            let text = format!("{}: {}", error.code, error.message);
+            let may_read = Source::of(&mapping).is_ok_and(|source| source.is_readable(call));
+            format!("PROBLEM: {}", if may_read { text } else { MappingCode::redact(&text) })
+        }
         None if progress.has_succeeded => "OK".to_owned(),
         None => "No records processed".to_owned(),
     };
@@ -36,7 +42,8 @@ pub fn describe(lambda: &Lambda, mapping: Mapping) -> EventSourceMappingConfigur
 
 pub async fn get(lambda: Arc<Lambda>, call: Call) -> Result<Response, Error> {
     let (mapping, _) = find(&lambda, &call, call.label("UUID"), Operation::Describe).await?;
-    call.reply(&describe(&lambda, mapping))
+    let description = describe(&lambda, &call, mapping);
+    call.reply(&description)
 }
 
 pub async fn list(lambda: Arc<Lambda>, call: Call) -> Result<Response, Error> {
@@ -56,8 +63,9 @@ pub async fn list(lambda: Arc<Lambda>, call: Call) -> Result<Response, Error> {
     });
 
     let (mappings, has_more) = paging::page(wanted, limit);
-    call.reply(&ListEventSourceMappingsResponse {
+    let response = ListEventSourceMappingsResponse {
         next_marker: mappings.last().filter(|_| has_more).map(|mapping| mapping.uuid().to_owned()),
-        event_source_mappings: Some(mappings.into_iter().map(|mapping| describe(&lambda, mapping)).collect()),
-    })
+        event_source_mappings: Some(mappings.into_iter().map(|mapping| describe(&lambda, &call, mapping)).collect()),
+    };
+    call.reply(&response)
 }

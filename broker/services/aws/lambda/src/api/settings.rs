@@ -65,6 +65,7 @@ pub fn apply(
 /// Checks the mapping, and that the caller may read its source and write what it writes.
 pub fn check(lambda: &Lambda, call: &Call, image: &Image, mapping: &Mapping) -> Result<(), Error> {
     let rules = Rules::new(mapping.clone()).map_err(invalid)?;
+    rules.filters.iter().try_for_each(|pattern| pattern.check_satisfiable()).map_err(invalid)?;
     let source = Source::of(mapping)?;
     source.authorize(call)?;
     if let Some(group) = mapping.consumer_group() {

@@ -58,6 +58,19 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// As [`Source::authorize`], without an entry in the audit log.
+    pub fn is_readable(&self, call: &Call) -> bool {
+        match *self {
+            Source::Stream { name, .. } => call.would_acls_allow(Operation::Read, name).unwrap_or_else(|| {
+                call.would_allow_action(
+                    "kinesis:GetRecords",
+                    &call.location.arn("kinesis", format_args!("stream/{name}")),
+                )
+            }),
+            Source::Topic(name) => call.would_allow_topic(Operation::Read, name),
+        }
+    }
+
     pub fn find<'i>(&self, image: &'i Image) -> Result<&'i Arc<TopicImage>, Error> {
         let name = self.name();
         let topic = image.topic(name);

@@ -35,7 +35,8 @@ pub async fn update(lambda: Arc<Lambda>, mut call: Call) -> Result<Response, Err
     };
 
     let mapping = modify(&lambda, &call, uuid, change).await?;
-    call.reply_with_status(202, &describe(&lambda, mapping))
+    let description = describe(&lambda, &call, mapping);
+    call.reply_with_status(202, &description)
 }
 
 /// The scheduler removes the progress document.
@@ -43,7 +44,7 @@ pub async fn delete(lambda: Arc<Lambda>, call: Call) -> Result<Response, Error> 
     let uuid = call.label("UUID");
     let (mapping, version) = find(&lambda, &call, uuid, Operation::Delete).await?;
     let description =
-        EventSourceMappingConfiguration { state: Some("Deleting".to_owned()), ..describe(&lambda, mapping) };
+        EventSourceMappingConfiguration { state: Some("Deleting".to_owned()), ..describe(&lambda, &call, mapping) };
 
     match lambda.cluster.alter(vec![cluster::delete(&format!("{MAPPINGS}{uuid}"), version)]).await {
         Ok(()) => call.reply_with_status(202, &description),

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use millrace_aws::Timestamp;
+use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::{Failure, LastError};
 use millrace_delivery::function::{InvokeError, Slot};
 use millrace_delivery::key_order::KeyOrder;
@@ -157,6 +158,7 @@ impl Context {
         let mut state = self.state.lock();
         if !state.shows_loss() {
             state.lost = Some(Instant::now());
+            let failure = MappingCode::redact(&failure.to_string());
             tracing::warn!(mapping = self.uuid, "an event source mapping skipped records: {failure}");
         }
     }

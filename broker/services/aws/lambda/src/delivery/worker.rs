@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::FutureExt;
+use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::LastError;
 use millrace_delivery::scheduler::{Deliveries, Service};
 use millrace_delivery::tenure::{Deposed, Owner, Tenure};
@@ -111,7 +112,8 @@ async fn store_progress(cx: &Context, mut stored: Progress) -> Deposed {
 fn log_change(mapping: &str, before: Option<&LastError>, now: Option<&LastError>) {
     match now {
         Some(LastError { code, message, .. }) if before.is_none_or(|before| before.code != *code) => {
-            tracing::warn!(mapping, "an event source mapping fails: {code}: {message}");
+            let error = MappingCode::redact(&format!("{code}: {message}"));
+            tracing::warn!(mapping, "an event source mapping fails: {error}");
         }
         None if before.is_some() => tracing::info!(mapping, "an event source mapping resumed"),
         Some(_) | None => {}
