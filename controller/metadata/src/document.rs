@@ -33,6 +33,8 @@ pub const MAPPING_KEY_PREFIX: &str = "lambda/";
 pub const MAPPING_PROGRESS_PREFIX: &str = "lambda-progress/";
 /// Followed by `<id>/<name>`, for the documents of a link. They are deleted with it.
 pub const LINK_KEY_PREFIX: &str = "link/";
+/// What deleted links have left behind.
+pub const DELETED_LINKS_PREFIX: &str = "link/deleted/";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

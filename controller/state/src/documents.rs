@@ -2,7 +2,8 @@
 
 use millrace_metadata::command::{DocumentChange, Layout, NewPartitions};
 use millrace_metadata::document::{
-    ABSENT, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, LINK_KEY_PREFIX, MAPPING_PROGRESS_PREFIX,
+    ABSENT, DELETED_LINKS_PREFIX, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, LINK_KEY_PREFIX,
+    MAPPING_PROGRESS_PREFIX,
 };
 use millrace_metadata::limits::{DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
 use millrace_metadata::record::PartitionDelta;
@@ -39,6 +40,7 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
         return Ok(());
     };
     if key.starts_with(LINK_KEY_PREFIX)
+        && !key.starts_with(DELETED_LINKS_PREFIX)
         && !draft.image().links().values().any(|link| key.starts_with(&link.document_prefix()))
     {
         return Err(ApiError::new(ErrorCode::ResourceNotFound, "The link has been deleted."));

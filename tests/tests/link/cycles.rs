@@ -114,6 +114,15 @@ fn nothing_returns_after_the_other_link_has_ended() -> Result<()> {
 
 #[test]
 fn a_grant_does_not_return_through_a_link_that_was_paused_until_the_promotion() -> Result<()> {
+    resume_after("link status old")
+}
+
+#[test]
+fn a_grant_does_not_return_through_a_link_that_was_paused_until_the_deletion() -> Result<()> {
+    resume_after("link delete old")
+}
+
+fn resume_after(last_command: &str) -> Result<()> {
     let mut pair = Pair::start(&guarded(), &guarded())?;
     fill(&mut pair.source, &["news"])?;
     let origin = &pair.source;
@@ -122,6 +131,7 @@ fn a_grant_does_not_return_through_a_link_that_was_paused_until_the_promotion() 
 
     run(origin, ACL.create)?;
     pair.link(&["--acls"])?.promote()?;
+    run(&pair.target, last_command)?;
     run(origin, ACL.delete)?;
     back.run(&["resume"])?;
     wait_for_finding(&back, "warning", "has come from this cluster")?;

@@ -287,3 +287,22 @@ fn a_group_that_another_link_has_moved_keeps_its_offsets_when_the_source_deletes
     }
     Ok(())
 }
+
+#[test]
+fn consumers_of_an_earlier_wave_that_find_a_later_copy_first_are_a_problem() -> Result<()> {
+    for ending in ["link promote other --yes", "link move-group other billing"] {
+        let pair = filled(&["orders", "payments"])?;
+        commit(&pair.source, "billing", "payments", 50)?;
+        link_other(&pair, "--topics orders")?;
+        follow(&pair, &["billing"])?;
+        run(&pair.target, ending)?;
+
+        let consumer = member(&pair.target, "billing", "orders")?;
+        let link = pair.link(&["--topics", "payments"])?;
+        wait_for_finding(&link, "problem", "payments was copied after the group had moved")?;
+        drop(consumer);
+        link.promote()?;
+        assert_eq!(committed(&pair.target, "billing", "payments")?, Some(50));
+    }
+    Ok(())
+}

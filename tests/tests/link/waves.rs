@@ -88,7 +88,7 @@ fn a_stopped_link_keeps_no_revoked_grant_on_the_copies_of_another() -> Result<()
 
 #[test]
 fn a_rehearsal_leaves_no_grant_that_the_next_link_would_not_revoke() -> Result<()> {
-    let (mut pair, port) = with_acls(&["hr-wages"], &[GRANT, "bob read topic own --prefixed"])?;
+    let (mut pair, port) = with_acls(&["hr-wages"], &["alice read topic *", "bob read topic own --prefixed"])?;
     fill(&mut pair.target, &["own"])?;
     link_other(&pair, "--acls")?;
     pair.wait_for_bounds("hr-wages")?;
@@ -135,10 +135,13 @@ fn a_promoted_link_keeps_a_prefixed_grant_that_covers_no_other_copy() -> Result<
     link_other(&pair, "--acls --topics hr-news")?;
     let link = pair.link(&["--acls", "--topics", "web"])?;
     run(&pair.target, "link promote other --yes")?;
+    run(&pair.source, &format!("acl add {DENIAL} --yes"))?;
+    wait_for_acls(&pair, "denied")?;
 
     run(&pair.source, "acl remove --principal alice --yes")?;
     wait_for_acls(&pair, "removed")?;
-    fill(&mut pair.target, &["hr-later"])?;
+    fill(&mut pair.target, &["hr-later", "hr-wages"])?;
+    assert!(!may_read(port, "alice", "hr-wages")?);
     assert!(may_read(port, "alice", "hr-later")?);
 
     run(&pair.source, "acl add alice write transactional_id news --deny --yes")?;

@@ -14,7 +14,7 @@ use crate::known_groups::{GROUPS, KnownGroups};
 use crate::settings::{LinkSettings, needs_documents};
 use crate::source::connection::SourceConnection;
 use crate::source::{self, credentials};
-use crate::{documents, gaps};
+use crate::{documents, gaps, origins};
 
 pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Result<(), LinkError> {
     // Another broker may have served the request before this one.
@@ -43,7 +43,7 @@ pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Re
         }
         link_action::RETURN_GROUPS => return return_groups(host, link, &request).await,
         link_action::CONFIRM_KEYS => return confirm_keys(host, link, &request).await,
-        link_action::DELETE => LinkCommand::Delete { with_copies: request.is_forced },
+        link_action::DELETE => return delete(host, link, &request).await,
         link_action::PROMOTE => {
             let topics = request.topics.iter().map(|name| copy_id(&image, link, name)).collect::<Result<_, _>>()?;
             LinkCommand::Promote { topics, is_forced: request.is_forced }
@@ -52,6 +52,23 @@ pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Re
     };
 
     Ok(host.change_link(link.id, command, validate_only).await?)
+}
+
+async fn delete(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequest) -> Result<(), LinkError> {
+    let command = LinkCommand::Delete { with_copies: request.is_forced };
+    host.change_link(link.id, command.clone(), true).await?;
+    if request.validate_only {
+        return Ok(());
+    }
+
+    match origins::keep_after_deletion(host, link).await.map_err(ApiError::from) {
+        // Deleting a link is the remedy for metadata that is at its limit.
+        Err(error) if error.code == ErrorCode::PolicyViolation => {
+            tracing::warn!(link = link.name, error = error.message, "failed to keep the origins of the link's rules");
+        }
+        kept => kept?,
+    }
+    Ok(host.change_link(link.id, command, false).await?)
 }
 
 pub(crate) fn no_link(name: &str) -> ApiError {

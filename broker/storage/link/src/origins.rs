@@ -4,12 +4,13 @@
 //! Otherwise two clusters that copy each other would restore what one of them has deleted.
 //!
 //! What a promoted link has copied belongs to its cluster, and a later link may copy it back. Its origins are therefore
-//! sent as `<cluster id>@<time of the promotion>`. A deleted link sends none, so a link remembers what it has left out.
+//! sent as `<cluster id>@<time of the promotion>`. A deleted link leaves them behind in that form.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millrace_metadata::acl::{Acl, Permission};
+use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::link::{Link, LinkState};
 use millrace_metadata::quota::ClientQuota;
 use millrace_metadata::{Image, ResourceKind};
@@ -96,25 +97,63 @@ impl Origins {
 
     fn add(&mut self, image: &Image, link: &Link, name: &str, items: impl Iterator<Item = String>) {
         let mut earlier: Origins = documents::read(image, link, name).unwrap_or_default();
-        let promoted_ms = image.copies(link.id).map(|(_, copy)| copy.since_ms).max().unwrap_or(link.created_ms);
+        let promoted_ms = image.copies(link.id).map(|(_, copy)| copy.since_ms).max().unwrap_or(i64::MAX);
 
         for item in items {
             let clusters = earlier.0.remove(&item).unwrap_or_default();
-            let origins = clusters.into_iter().chain([link.source_cluster_id.clone()]).map(|origin| {
-                if link.state == LinkState::Promoted && !origin.contains('@') {
-                    format!("{origin}@{promoted_ms}")
-                } else {
-                    origin
-                }
-            });
+            let origins = clusters
+                .into_iter()
+                .chain([link.source_cluster_id.clone()])
+                .map(|origin| if link.state == LinkState::Promoted { ended_by(&origin, promoted_ms) } else { origin });
             self.0.entry(item).or_default().extend(origins);
         }
+    }
+
+    fn of_deleted_links(image: &Image, name: &str) -> Origins {
+        documents::read_at(image, &documents::lasting_key(name)).unwrap_or_default()
     }
 
     fn into_fields(self) -> TaggedFields {
         let origins = self.0.into_iter().map(|(item, ids)| CopyOrigin { item, cluster_ids: Vec::from_iter(ids) });
         CopyOrigins { origins: origins.collect() }.tagged()
     }
+}
+
+/// Call it before the link is deleted, because its ACLs, quotas and group settings stay.
+pub(crate) async fn keep_after_deletion(host: &dyn LinkHost, link: &Link) -> Result<(), LinkError> {
+    let image = host.image();
+    let now_ms = host.now_ms();
+    let owned: OwnedSettings = documents::read(&image, link, OWNED_SETTINGS).unwrap_or_default();
+    let settings = owned.iter().flat_map(|(group, keys)| keys.keys().map(|key| setting_item(group, key)));
+    let kinds: [(&str, Vec<String>); 3] = [
+        (ACLS, link.acls.iter().map(acl_item).collect()),
+        (QUOTAS, link.quotas.iter().map(quota_item).collect()),
+        (SETTINGS, settings.collect()),
+    ];
+
+    for (name, items) in kinds {
+        let mut left = Origins::default();
+        left.add(&image, link, name, items.into_iter());
+
+        documents::update_at(host, documents::lasting_key(name), |stored: &mut Origins| {
+            stored.0.extend(
+                left.0
+                    .iter()
+                    .map(|(item, origins)| (item.clone(), origins.iter().map(|it| ended_by(it, now_ms)).collect())),
+            );
+            if stored.0.len() > LINK_ACLS_MAX {
+                stored.0.retain(|item, _| left.0.contains_key(item));
+            }
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// The origin for a link that has ended at `at_ms`, unless an earlier one had ended before.
+fn ended_by(origin: &str, at_ms: i64) -> String {
+    let (cluster, earlier_ms) = origin.split_once('@').unwrap_or((origin, ""));
+    format!("{cluster}@{}", earlier_ms.parse().map_or(at_ms, |ms: i64| ms.min(at_ms)))
 }
 
 pub(crate) fn acl_item(acl: &Acl) -> String {
@@ -141,7 +180,7 @@ pub fn are_requested(request: &TaggedFields) -> bool {
 
 /// The fields of a DescribeAcls response.
 pub fn of_acls(image: &Image) -> TaggedFields {
-    let mut origins = Origins::default();
+    let mut origins = Origins::of_deleted_links(image, ACLS);
 
     for link in image.links().values() {
         let promoted =
@@ -160,7 +199,7 @@ fn is_promoted(acl: &Acl, promoted: &BTreeSet<&str>) -> bool {
 
 /// The fields of a DescribeClientQuotas response.
 pub fn of_quotas(image: &Image) -> TaggedFields {
-    let mut origins = Origins::default();
+    let mut origins = Origins::of_deleted_links(image, QUOTAS);
 
     for link in image.links().values() {
         origins.add(image, link, QUOTAS, link.quotas.iter().map(quota_item));
@@ -170,7 +209,9 @@ pub fn of_quotas(image: &Image) -> TaggedFields {
 
 /// The fields of a DescribeConfigs response, which was built between the two images.
 pub fn of_configs(images: &[Arc<Image>; 2], results: &[DescribeConfigsResult]) -> TaggedFields {
-    let mut origins = Origins::default();
+    let groups: BTreeSet<&str> = described(results, ResourceKind::Group).collect();
+    let mut origins = Origins::of_deleted_links(&images[1], SETTINGS);
+    origins.0.retain(|item, _| serde_json::from_str::<[String; 2]>(item).is_ok_and(|it| groups.contains(&*it[0])));
 
     for image in images {
         for link in image.links().values() {

@@ -73,14 +73,25 @@ pub(super) fn delete_unless_needed(draft: &mut Draft, link: &Link) -> Result<(),
     }
 
     let topics: BTreeSet<&str> = image.topics().map(|topic| &*topic.name).filter(|name| !is_internal(name)).collect();
-    let is_in_use =
-        link.acls.iter().any(|acl| covers_any(acl, &topics)) || image.topics().any(|topic| topic.copy.is_some());
-    let needed = link.acls.iter().filter(|acl| {
-        let is_topic_grant = acl.kind == ResourceKind::Topic && acl.permission == Permission::Allow;
-        image.acls().contains(acl) && if is_topic_grant { covers_any(acl, &topics) } else { is_in_use }
-    });
+    let shared: BTreeSet<&Acl> = image.links().values().filter(|it| it.id != link.id).flat_map(|it| &it.acls).collect();
+    let (grants, denials): (Vec<&Acl>, Vec<&Acl>) = link
+        .acls
+        .iter()
+        .filter(|acl| image.acls().contains(acl) && !shared.contains(acl))
+        .partition(|acl| acl.permission == Permission::Allow);
 
-    let needed: Vec<Acl> = needed.cloned().collect();
+    // The remaining topics keep their grants, and those users their groups and transactional ids.
+    let mut needed: Vec<Acl> = grants.iter().flat_map(|acl| on_topics(acl, &topics)).take(LINK_ACLS_MAX + 1).collect();
+    if needed.len() > LINK_ACLS_MAX {
+        return Ok(());
+    }
+    let users: BTreeSet<String> = needed.iter().map(|acl| acl.principal.clone()).collect();
+    let of_users = grants.into_iter().filter(|acl| acl.kind != ResourceKind::Topic && users.contains(&acl.principal));
+    needed.extend(of_users.cloned());
+
+    let is_in_use = !users.is_empty() || image.topics().any(|topic| topic.copy.is_some());
+    needed.extend(denials.into_iter().filter(|acl| is_in_use || on_topics(acl, &topics).next().is_some()).cloned());
+
     follow_acls(draft, link, &needed)?;
     if !is_in_use {
         follow_quotas(draft, &link.quotas, &[])?;
@@ -88,14 +99,17 @@ pub(super) fn delete_unless_needed(draft: &mut Draft, link: &Link) -> Result<(),
     Ok(())
 }
 
-fn covers_any(acl: &Acl, topics: &BTreeSet<&str>) -> bool {
-    let name = if acl.name.starts_with(SUBJECT_PREFIX) { SCHEMAS } else { &acl.name };
-    let is_covered = match acl.pattern {
-        Pattern::Literal if name == WILDCARD => !topics.is_empty(),
-        Pattern::Literal => topics.contains(name),
-        Pattern::Prefixed => topics.range(name..).next().is_some_and(|topic| topic.starts_with(name)),
-    };
-    acl.kind == ResourceKind::Topic && is_covered
+/// What the ACL says about these topics alone.
+fn on_topics<'a>(acl: &'a Acl, topics: &'a BTreeSet<&'a str>) -> impl Iterator<Item = Acl> {
+    let is_wildcard = acl.pattern == Pattern::Literal && acl.name == WILDCARD;
+    let is_pattern = is_wildcard || acl.pattern == Pattern::Prefixed;
+    let prefix = if is_wildcard { "" } else { acl.name.as_str() };
+
+    let covered =
+        topics.range(prefix..).take_while(move |topic| **topic == prefix || (is_pattern && topic.starts_with(prefix)));
+    let literals = covered.map(|topic| Acl { pattern: Pattern::Literal, name: (*topic).to_owned(), ..acl.clone() });
+    let of_subjects = (acl.name.starts_with(SUBJECT_PREFIX) && topics.contains(SCHEMAS)).then(|| acl.clone());
+    literals.chain(of_subjects).filter(|acl| acl.kind == ResourceKind::Topic)
 }
 
 /// Returns the ACLs that the link owns afterwards. One that several links copy stays until the last of them drops it.

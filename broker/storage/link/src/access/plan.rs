@@ -69,17 +69,13 @@ impl AclPlanner<'_> {
         let grants = self.image.acls().iter().filter(|acl| is_topic_grant(acl) && self.covers_frozen(acl));
         let users: BTreeSet<&str> = grants.map(|acl| acl.principal.as_str()).collect();
 
-        let promoted = self.image.links().values().filter(|link| link.state == LinkState::Promoted);
-        let promoted: BTreeSet<&Acl> = promoted.flat_map(|link| &link.acls).filter(|acl| is_topic_grant(acl)).collect();
         let local = self.local_grants();
 
         let mut kept = Vec::new();
         for acl in deleted {
             // The applications of those topics also need their groups and transactional ids.
             let is_needed = acl.kind != ResourceKind::Topic && applies_to_any(acl, &users);
-            let is_of_promoted_link = promoted.contains(acl) && !self.covers_followed(acl);
-
-            if is_needed || is_of_promoted_link || local.iter().any(|grant| restricts(acl, grant)) {
+            if is_needed || local.contains(acl) || local.iter().any(|grant| restricts(acl, grant)) {
                 kept.push(acl.clone());
             } else {
                 kept.extend(self.on_frozen(acl));
@@ -88,9 +84,14 @@ impl AclPlanner<'_> {
         kept
     }
 
-    /// The grants that stay here although the source lacks them, such as those of a deleted link.
-    pub(crate) fn local_grants(&self) -> Vec<&Acl> {
-        let followed: BTreeSet<&Acl> = self.owned.iter().chain(self.source).collect();
+    /// The grants that stay although the source lacks them: this cluster's own, and those of a promoted link that
+    /// cover no other copy.
+    pub(crate) fn local_grants(&self) -> BTreeSet<&Acl> {
+        let promoted = self.image.links().values().filter(|link| link.state == LinkState::Promoted);
+        let promoted: BTreeSet<&Acl> = promoted.flat_map(|link| &link.acls).filter(|acl| is_topic_grant(acl)).collect();
+        let revocable = self.owned.iter().filter(|acl| !promoted.contains(acl) || self.covers_followed(acl));
+
+        let followed: BTreeSet<&Acl> = revocable.chain(self.source).collect();
         let all = self.image.acls().iter().map(|acl| &**acl);
         all.filter(|acl| acl.permission == Permission::Allow && !followed.contains(acl)).collect()
     }
@@ -170,7 +171,17 @@ fn narrow<'a>(acl: &'a Acl, names: &'a BTreeSet<&'a str>) -> impl Iterator<Item 
 pub(crate) fn restricts(denial: &Acl, grant: &Acl) -> bool {
     let share_operation =
         denial.operation == grant.operation || [denial.operation, grant.operation].contains(&Operation::All);
-    denial.permission == Permission::Deny && share_operation && overlap(denial, grant)
+    denial.permission == Permission::Deny
+        && share_operation
+        && share_principal(denial, grant)
+        && (overlap(denial, grant) || overlap(&on_topic(denial), &on_topic(grant)))
+}
+
+/// The ACL of a subject as one of its topic, whose ACLs apply to the subject too.
+fn on_topic(acl: &Acl) -> Acl {
+    let Some(subject) = acl.name.strip_prefix(SUBJECT_PREFIX) else { return acl.clone() };
+    let topic = subject.strip_suffix("-value").or(subject.strip_suffix("-key")).unwrap_or(subject);
+    Acl { name: topic.to_owned(), ..acl.clone() }
 }
 
 fn denies_only(acl: &Acl, name: &str, other: &str) -> bool {

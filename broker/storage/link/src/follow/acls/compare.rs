@@ -77,12 +77,7 @@ fn report_local(planner: &AclPlanner<'_>, acl: &Acl, is_wanted: bool, findings: 
 
     if is_wanted && covers_copy && acl.permission == Permission::Allow {
         let what = "this grant was here before the link, so its revocation at the source would not arrive";
-        let remedy = if planner.covers_frozen(acl) {
-            "To revoke it, remove it on both clusters."
-        } else {
-            "Remove it here, and the link copies it."
-        };
-        findings.warning(&describe(acl), what, remedy);
+        findings.warning(&describe(acl), what, "To revoke it, remove it on both clusters.");
     } else if !is_wanted && (covers_copy || acl.kind == ResourceKind::TransactionalId) {
         let severity = if covers_copy { Severity::Warning } else { Severity::Note };
         let what = "this ACL applies to copies or their applications, and the source does not have it";

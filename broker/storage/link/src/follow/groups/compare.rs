@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millrace_metadata::link::CopyState;
 use millrace_metadata::{ErrorCode, TopicImage};
 
+use crate::documents;
 use crate::findings::Findings;
 use crate::follow::pass::{Pass, has_state};
 use crate::group_offsets::{GroupOffsets, GroupType};
@@ -139,17 +140,24 @@ impl<'a> Sides<'a> {
     }
 
     /// For a group that has moved. Its consumers can find a later copy before the link has committed their offsets.
-    pub fn report_early_start(&self, findings: &mut Findings) {
-        for topic in self.followed() {
-            let name = &topic.name;
+    pub fn report_early_start(&self, topic: &TopicImage, findings: &mut Findings) {
+        let name = &topic.name;
 
-            if self.pairs(topic).any(|pair| pair.local.map_or(self.has_local_members(), |local| local > pair.source)) {
-                let what =
-                    format!("{name} was copied after the group had moved, so its consumers may have skipped records");
-                let remedy = "Stop them, and repeat `millrace link move-group`. If they have not, add --keep-offsets.";
-                findings.problem(self.id, what, remedy).of_topic(name);
-            }
+        if self.pairs(topic).any(|pair| pair.local.map_or(self.has_local_members(), |local| local > pair.source)) {
+            let what =
+                format!("{name} was copied after the group had moved, so its consumers may have skipped records");
+            let remedy = "Stop them, and run `millrace link move-group`. If they have not, add --keep-offsets.";
+            findings.problem(self.id, what, remedy).of_topic(name);
         }
+    }
+
+    /// Whether the copy was created after the promotion of another topic of the group. Below level 21, no group can move.
+    pub fn is_of_later_wave(&self, topic: &TopicImage) -> bool {
+        let Some(new) = topic.copy.as_ref().filter(|copy| copy.version == 0) else { return false };
+        let mut others = self.local.names().filter_map(|name| self.pass.image.topic(name)?.copy.as_ref());
+
+        documents::are_enabled(self.pass.image)
+            && others.any(|copy| !copy.is_read_only() && copy.since_ms < new.since_ms)
     }
 
     fn report_refusal(&self, code: ErrorCode, findings: &mut Findings) {

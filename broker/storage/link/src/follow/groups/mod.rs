@@ -97,12 +97,13 @@ impl GroupSync {
         }
         let mut moving: BTreeSet<&str> = results.iter().filter(|(_, it)| it.is_ok()).map(|(id, _)| *id).collect();
         let replaced = moving.iter().copied().filter(|id| goals.moves[*id] == MovedOffsets::Replaced).collect();
+        let siblings = groups_of_siblings(pass.image, &pass.cx.link)?;
         let written = self
             .write(OffsetPlanner {
                 pass,
                 samples: &self.samples,
                 known: &self.known,
-                siblings: &groups_of_siblings(pass.image, &pass.cx.link)?,
+                siblings: &siblings,
                 complete: &goals.complete,
                 moving: &replaced,
             })
@@ -130,7 +131,7 @@ impl GroupSync {
             if is_moved {
                 sides.moved = sides.topics().map(|topic| &*topic.name).collect();
             }
-            self.compare(&sides, is_moved, &mut findings);
+            self.compare(&sides, is_moved, &siblings, &mut findings);
             self.remember(&sides, is_moved, comparison, &mut findings);
             if is_moved {
                 continue;
@@ -232,15 +233,16 @@ impl GroupSync {
         findings
     }
 
-    fn compare(&self, sides: &Sides<'_>, is_moved: bool, findings: &mut Findings) {
+    fn compare(&self, sides: &Sides<'_>, is_moved: bool, siblings: &[KnownGroups], findings: &mut Findings) {
         if is_moved {
             findings.note(sides.id, "the group has moved to this cluster");
             return;
         }
 
         sides.report(findings);
-        if self.known.moved.contains_key(sides.id) {
-            sides.report_early_start(findings);
+        let is_partly_moved = siblings.iter().chain([&self.known]).any(|known| known.moved.contains_key(sides.id));
+        for topic in sides.followed().filter(|topic| is_partly_moved || sides.is_of_later_wave(topic)) {
+            sides.report_early_start(topic, findings);
         }
         for topic in self.samples.overtaken(sides.pass, sides.id).filter(|topic| sides.follows(topic)) {
             findings.note(sides.id, PURGED_INPUT).of_topic(&topic.name);
