@@ -143,7 +143,9 @@ impl World {
 
     /// For a request of the link. A forced promotion could follow at any time.
     pub fn check_link_commit(&mut self, request: &OffsetRequest) -> Result<(), Violation> {
-        let Some((results, end)) = request.commit.and_then(|offset| *self.source_offset.results.get(&offset)?) else {
+        // Offset 0 skips no record, and also stands for a group without an offset.
+        let offset = request.commit.filter(|offset| *offset > 0);
+        let Some((results, end)) = offset.and_then(|offset| *self.source_offset.results.get(&offset)?) else {
             return Ok(());
         };
 
