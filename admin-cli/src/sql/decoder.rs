@@ -64,7 +64,7 @@ impl Server {
     fn new(settings: &str) -> Result<Server, String> {
         let settings: BTreeMap<String, String> = serde_json::from_str(settings).map_err(|error| error.to_string())?;
         let client = registry::client(&settings).map_err(|error| error.to_string())?.ok_or(registry::MISSING)?;
-        Ok(Server { decoder: Decoder::for_columns(Ok(Arc::new(client.clone()))), client })
+        Ok(Server { decoder: Decoder::for_columns(Arc::new(client.clone())), client })
     }
 
     async fn respond(&self, request: Request) -> Result<String, LookupError> {

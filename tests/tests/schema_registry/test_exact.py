@@ -12,6 +12,7 @@ from decimal import Decimal
 import fastavro
 from google.protobuf import (
     any_pb2,
+    descriptor_pb2,
     descriptor_pool,
     duration_pb2,
     json_format,
@@ -71,7 +72,7 @@ def test_a_value_takes_the_branch_that_holds_it_exactly():
         (["double", "long"], 9007199254740993),
         (["null", DECIMAL, "string"], "007"),
         (["null", "double", "string"], "NaN"),
-        ("int", 1200.0),
+        (["int", "float"], 16777217.0),
     ]
     schema = record("Exact", *(field(f"f{index}", kind) for index, (kind, _) in enumerate(cases)))
     value = {f"f{index}": given for index, (_, given) in enumerate(cases)}
@@ -87,6 +88,7 @@ def test_what_a_type_cannot_hold_is_refused_by_name():
         ("double", "1e999"),
         ("float", "1e-60"),
         ("int", "1200.5"),
+        ("double", "9007199254740993"),
         ({"type": "long", "logicalType": "local-timestamp-millis"}, '"2026-01-31T08:00:00+05:00"'),
         ({"type": "int", "logicalType": "time-millis"}, '"08:00:00+05:00"'),
         ({"type": "int", "logicalType": "time-millis"}, '"2026-01-31T08:00:00"'),
@@ -159,7 +161,11 @@ def test_equal_maps_have_equal_bytes():
 
 
 def test_a_required_field_is_required():
-    topic("required", 'syntax = "proto2"; message M { required string id = 1; repeated M more = 2; }', "PROTOBUF")
+    message = "message M { required string id = 9; repeated M more = 2; extensions 5; }"
+    topic("required", f'syntax = "proto2"; {message} extend M {{ optional M extra = 5; }}', "PROTOBUF")
+    assert encoded("required", ['{"id": "", "[extra]": {"id": ""}}']) == [bytes.fromhex("00 2a02 4a00 4a00")]
+
+    refuses("required", '{"id": "", "[extra]": {}}', "extra: the required field id")
     refuses("required", "{}", "the required field id")
     refuses("required", '{"id": "", "more": [{}]}', "more: the required field id")
 
@@ -178,16 +184,26 @@ def test_what_protobuf_json_cannot_express_is_shown_beside_the_rest():
     refuses("partial", '{"@unknown": {"3": [7]}}', "@unknown")
 
 
-def test_a_message_index_may_count_map_entries_or_not():
+def test_a_message_index_selects_no_map_entry_and_hides_no_field():
     paid = "message Paid { string who = 1; string note = 2; int64 cents = 3; }"
     nested = f"{paid} message Shipped {{ string carrier = 1; }}"
     tags = "map<string, string> tags = 1;"
 
-    for name, fields in [("written", tags + nested), ("normalized", nested + tags)]:
-        number, kind = message_topic(name, fields)
-        payload = kind.Paid(who="ann", note="n", cents=1250).SerializeToString()
+    whole = '{"who":"ann","note":"n","cents":1250}'
+    # An index that names another message is not overruled, because that one may have gained fields.
+    other = '{"carrier":"ann","@unknown":{"2":["bg=="],"3":[1250]}}'
+
+    as_text, kind = message_topic("text", tags + nested)
+    payload = kind.Paid(who="ann", note="n", cents=1250).SerializeToString()
+
+    # protoc puts the entry where its field is, and a serializer registers that descriptor.
+    file = descriptor_pb2.FileDescriptorProto.FromString(kind.DESCRIPTOR.file.serialized_pb)
+    file.message_type[0].nested_type.sort(key=lambda it: not it.options.map_entry)
+    compiled = topic("compiled", base64.b64encode(file.SerializeToString()).decode(), "PROTOBUF")
+
+    for name, number, second in [("compiled", compiled, whole), ("text", as_text, other)]:
         lines = decoded(name, number, [b"\x04\x00" + index + payload for index in (b"\x00", b"\x02")])
-        assert lines == ['{"who":"ann","note":"n","cents":1250}'] * 2, lines
+        assert lines == [whole, second], lines
 
 
 def test_messages_inside_any_count_as_levels():

@@ -63,7 +63,7 @@ def test_a_denial_applies_to_a_referenced_subject():
     grant("bob", AclOperation.ALL, "secret", AclPermissionType.DENY)
     assert code("GET", "/subjects/secret-value/versions/1", user=BOB) == 40301
     assert code("GET", "/subjects/shared-value/versions/1?format=resolved", user=BOB) == 40301
-    assert code("POST", "/compatibility/subjects/shared-value/versions", request(record("Secret")), user=BOB) == 40301
+    assert code("POST", "/compatibility/subjects/shared-value/versions", request(record("Other")), user=BOB) == 40301
 
     indirect = request(["null", "Secret"], references=[{"name": "shared", "subject": "shared-value", "version": 1}])
     assert code("POST", "/subjects/indirect/versions", indirect, user=BOB) == 40301
@@ -75,6 +75,7 @@ def test_a_subject_in_another_context_needs_the_rights_of_its_topic():
 
     register(":.test:orders-key", record("Key"), user=ALICE)
     assert code("DELETE", "/subjects/:.test:orders-key", user=BOB) == 40301
+    assert code("GET", "/subjects/orders-key/versions/latest", user=BOB) == 40301
 
 
 def test_only_an_administrator_chooses_an_id():

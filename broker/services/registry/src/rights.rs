@@ -70,13 +70,17 @@ impl Rights {
         !verdicts.contains(&Verdict::Denied) && (verdicts.contains(&Verdict::Allowed) || verdicts == [Verdict::Open; 2])
     }
 
-    /// A lookup of a topic's subject also finds its name in other contexts, so a change there needs the same right.
-    /// Returns that subject if the caller lacks the right.
+    /// A lookup of a subject also finds its name in other contexts. So a subject there needs the rights of that name too,
+    /// if it has no ACLs, or if a change would affect a topic. Returns that name if the caller lacks the right.
     fn lacks_shadowed<'a>(&self, operation: Operation, subject: &'a str) -> Option<&'a str> {
         let (context, name) = split(subject);
+        if context == DEFAULT_CONTEXT || context_of(name) != DEFAULT_CONTEXT || self.allows(operation, name) {
+            return None;
+        }
+
         let is_change = !matches!(operation, Operation::Describe | Operation::DescribeConfigs);
-        (context != DEFAULT_CONTEXT && is_change && topic_of(name).is_some() && !self.allows(operation, name))
-            .then_some(name)
+        let is_open = self.verdicts(operation, subject) == [Verdict::Open; 2];
+        (is_open || (is_change && topic_of(name).is_some())).then_some(name)
     }
 
     /// Whether an ACL denies reading the subject, even through a reference.

@@ -134,9 +134,9 @@ impl Decoder {
         Decoder { source, cache: Mutex::default(), purpose: Purpose::Text }
     }
 
-    /// For SQL and Parquet. A union whose branches share a type of column gets no labels.
-    pub fn for_columns(source: Result<Arc<dyn SchemaSource>, String>) -> Decoder {
-        Decoder { purpose: Purpose::Columns, ..Decoder::new(source) }
+    /// For SQL and Parquet. The texts and numbers of a union share a column, and get no labels.
+    pub fn for_columns(source: Arc<dyn SchemaSource>) -> Decoder {
+        Decoder { purpose: Purpose::Columns, ..Decoder::new(Ok(source)) }
     }
 
     /// Fetches the field's schema, unless that is done or not needed. It may evict the schemas of other fields.

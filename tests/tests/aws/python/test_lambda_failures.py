@@ -59,6 +59,17 @@ def test_an_emulator_reports_a_failure_in_the_body_alone():
         assert [it["requestContext"]["condition"] for it in reports(name)] == ["RetryAttemptsExhausted"], body[:80]
 
 
+def test_a_result_may_mention_errors():
+    for index, body in enumerate([b'{"mean":NaN,"rows":[{"errorType":"x"}]}', b'{"errorType":"none","processed":1}']):
+        name = f"mentioned-{index}"
+        routes[f"/2015-03-31/functions/{name}/invocations"] = lambda _, body=body: (200, body)
+        stream(name, "a")
+
+        uuid = create(name, MaximumRetryAttempts=0)
+        wait_for_checkpoint(uuid)
+        assert result(uuid) == "OK", body
+
+
 def test_a_failing_function_blocks_its_shard_and_is_reported():
     function = Function("blocked", fail_at_poison)
     stream("blocked", "a", "poison", "b")

@@ -189,24 +189,24 @@ fn is_function_error(response: &Response) -> bool {
     }
 }
 
-/// Their values are not parsed, because a runtime can write half of a surrogate pair.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ErrorMembers {
-    error_type: Option<IgnoredAny>,
-    error_message: Option<IgnoredAny>,
-    #[serde(alias = "stackTrace")]
-    trace: Option<IgnoredAny>,
-}
-
+/// The members' values are not parsed, because a runtime can write half of a surrogate pair.
 fn has_error_body(response: &Response) -> bool {
-    if !response.body.trim_ascii_start().starts_with(b"{") {
+    let Some(inside) = response.body.trim_ascii_start().strip_prefix(b"{") else {
         return response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE);
-    }
+    };
 
-    match serde_json::from_slice::<ErrorMembers>(&response.body) {
-        Ok(members) => members.error_type.is_some() || (members.error_message.is_some() && members.trace.is_some()),
+    match serde_json::from_slice::<HashMap<String, Option<IgnoredAny>>>(&response.body) {
+        Ok(members) => {
+            let [kind, message, trace, stack] = ["errorType", "errorMessage", "trace", "stackTrace"]
+                .map(|name| matches!(members.get(name), Some(Some(_))));
+            (kind && (message || trace || stack || members.len() == 1)) || (message && stack)
+        }
         // Python writes NaN into an ordinary result, which ends the parsing too.
-        Err(error) => error.is_eof() || String::from_utf8_lossy(&response.body).contains(r#""errorType""#),
+        Err(error) => {
+            error.is_eof()
+                || [r#""errorType""#, r#""errorMessage""#]
+                    .iter()
+                    .any(|name| inside.trim_ascii_start().starts_with(name.as_bytes()))
+        }
     }
 }

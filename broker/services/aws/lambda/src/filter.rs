@@ -126,18 +126,13 @@ impl Pattern {
     /// In a list, one element must pass all rules.
     fn matches_below(&self, scopes: &[Scope<'_>], name: &str) -> bool {
         let members = scopes.iter().filter_map(|scope| scope.get(name));
-        let dotted = scopes.iter().map(|scope| scope.below(name));
+        let dotted = scopes.iter().filter_map(|scope| scope.below(name));
         let inner: Vec<Scope<'_>> = dotted.chain(members.clone().filter_map(Scope::of)).collect();
 
-        let mut elements = members.filter_map(Value::as_array).flatten().peekable();
-        if elements.peek().is_none() {
-            return self.matches_in(&inner, &|_, _| false);
-        }
-        elements.any(|element| {
-            any_element(element, &|it| {
-                self.matches_in(&Vec::from_iter(inner.iter().cloned().chain(Scope::of(it))), &|_, _| false)
-            })
-        })
+        let mut lists = members.filter(|it| it.is_array() && any_element(it, &|_| true)).peekable();
+        let has_other_members = !inner.is_empty() || lists.peek().is_none();
+        (has_other_members && self.matches_in(&inner, &|_, _| false))
+            || lists.any(|list| any_element(list, &|element| self.matches(element, &|_, _| false)))
     }
 }
 
@@ -155,7 +150,6 @@ impl Rule {
 }
 
 /// The members of an object whose names start with `prefix`. AWS takes `{"a.b": 1}` for `{"a": {"b": 1}}`.
-#[derive(Clone)]
 struct Scope<'a> {
     members: &'a Map<String, Value>,
     prefix: String,
@@ -170,8 +164,9 @@ impl<'a> Scope<'a> {
         self.members.get(&format!("{}{name}", self.prefix))
     }
 
-    fn below(&self, name: &str) -> Scope<'a> {
-        Scope { members: self.members, prefix: format!("{}{name}.", self.prefix) }
+    fn below(&self, name: &str) -> Option<Scope<'a>> {
+        let prefix = format!("{}{name}.", self.prefix);
+        self.members.keys().any(|member| member.starts_with(&prefix)).then_some(Scope { members: self.members, prefix })
     }
 }
 
@@ -367,12 +362,22 @@ mod tests {
             [r#"{"a.b.c": [1]}"#, r#"{"a": {"b.c": [1]}}"#, r#"{"a.b": {"c": [1]}}"#, r#"{"a": {"b": {"c": [1]}}}"#];
 
         for pattern in spellings.map(|text| Pattern::parse(text).unwrap()) {
-            for event in spellings.into_iter().chain([r#"{"a": [{"b.c": 1}]}"#, r#"{"a": {"x": 0}, "a.b": {"c": 1}}"#])
-            {
+            for event in spellings.into_iter().chain([
+                r#"{"a": [{"b.c": 1}]}"#,
+                r#"{"a": [[]], "a.b.c": 1}"#,
+                r#"{"a": {"x": 0}, "a.b": {"c": 1}}"#,
+            ]) {
                 assert!(pattern.matches(&serde_json::from_str(event).unwrap(), &|_, _| false), "{pattern:?} {event}");
                 assert!(!pattern.matches(&serde_json::from_str(&event.replace('1', "2")).unwrap(), &|_, _| false));
             }
         }
+    }
+
+    #[test]
+    fn lists_under_dotted_names_are_not_combined() {
+        let list = vec![0; 10_000];
+        let event = serde_json::json!({"a": list, "a.b": list, "a.b.c": list});
+        assert!(!Pattern::parse(r#"{"a.b.c.d": [1]}"#).unwrap().matches(&event, &|_, _| false));
     }
 
     #[test]

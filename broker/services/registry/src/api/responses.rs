@@ -53,8 +53,10 @@ pub fn formatted(request: &Request, state: &State, version: &Version) -> Result<
         Some("resolved") => Some(Style::Resolved),
         _ => None,
     };
-    if let Some(style) = style {
+    if matches!(style, Some(Style::Resolved)) {
         request.require_references(state, [version])?;
+    }
+    if let Some(style) = style {
         let schema = parse(state, &version.subject, &version.definition, Checks::Lenient, &mut Effort::default())?;
         response.schema = schema.print(style)?;
     }

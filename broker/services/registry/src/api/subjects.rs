@@ -101,9 +101,12 @@ pub fn with_metadata(request: &Request, state: &State) -> Result<Body> {
 pub fn register(request: &Request, state: &State) -> Result<Change> {
     let subject = request.subject(state);
     let schema = request.schema(state, &subject)?;
-    // An incompatibility names the fields of the earlier versions.
-    request.require_references(state, state.live_versions(&subject).map(|version| &**version))?;
-    let (version, entries) = decide::register(state, &subject, &schema, request.flag("normalize"))?;
+    let registered = decide::register(state, &subject, &schema, request.flag("normalize"));
+    if registered.is_err() {
+        // An incompatibility names the fields of the earlier versions.
+        request.require_references(state, state.live_versions(&subject).map(|version| &**version))?;
+    }
+    let (version, entries) = registered?;
 
     // All subjects of a context share its ids. A chosen one can be the last, or that of a deleted schema.
     if !entries.is_empty() && state.mode(&subject) == Mode::Import {
@@ -135,13 +138,15 @@ pub fn check(request: &Request, state: &State) -> Result<Body> {
         None if request.parts.len() > 1 => versions = versions.pop().into_iter().collect(),
         None => {}
     }
-    request.require_references(state, versions.iter().map(|version| &***version))?;
 
     let schema = request.schema(state, &subject)?;
     let checked = Candidate::new(state, &subject, &schema, request.flag("normalize")).and_then(|mut candidate| {
         candidate.validate()?;
         decide::reasons(&mut candidate, &versions)
     });
+    if !checked.as_ref().is_ok_and(Vec::is_empty) {
+        request.require_references(state, versions.iter().map(|version| &***version))?;
+    }
 
     let is_verbose = request.flag("verbose");
     let reasons = match checked {

@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
         let start = self.out.len();
         self.value(branch, depth)?;
 
-        let overlap = union.overlap.as_ref().filter(|it| !(it.has_column_type && self.purpose == Purpose::Columns));
+        let overlap = union.overlap.as_ref().filter(|_| self.purpose == Purpose::Text);
         if self.schema.is_labelled(union, branch)
             || overlap.is_some_and(|it| it.needs_label(branch, &self.out[start..]))
         {

@@ -109,6 +109,13 @@ impl Writer<'_> {
         };
         if let Some(literal) = literal.filter(|_| !self.is_default) {
             candidates.sort_by_key(|(index, _)| literal.rank(branch(*index)).unwrap_or(u8::MAX));
+
+            // A text that is no valid UUID must not become bytes.
+            if candidates.iter().any(|(index, _)| matches!(branch(*index).kind, Kind::String)) {
+                candidates.retain(|(index, _)| {
+                    !matches!(branch(*index), Type { kind: Kind::Bytes | Kind::Fixed(_), logical: None, .. })
+                });
+            }
         }
 
         if let Some((name, inner)) = value.as_object().filter(|members| members.len() == 1).and_then(|it| it.first()) {
@@ -148,12 +155,11 @@ impl Writer<'_> {
             (Kind::Int, _) => put_varlong(self.out, i32::try_from(integer()?).ok()?.into()),
             (Kind::Long, _) => put_varlong(self.out, integer()?),
             (Kind::Float, _) => {
-                let number: f32 =
-                    real()?.parse().ok().filter(|it| self.is_default || is_in_range(value, f64::from(*it)))?;
+                let number: f32 = real()?.parse().ok().filter(|it| self.is_default || holds(value, *it))?;
                 self.out.extend(number.to_le_bytes());
             }
             (Kind::Double, _) => {
-                let number: f64 = real()?.parse().ok().filter(|it| self.is_default || is_in_range(value, *it))?;
+                let number: f64 = real()?.parse().ok().filter(|it| self.is_default || holds(value, *it))?;
                 self.out.extend(number.to_le_bytes());
             }
             (Kind::String, Json::Text(text))
@@ -206,9 +212,15 @@ fn whole_number(value: &Json) -> Option<i64> {
     digits.parse().ok().or_else(|| decimal_text(&decimal_bytes(digits, MAX_DIGITS, 0)?, 0).parse().ok())
 }
 
-/// False if a number has become an infinity or zero.
-fn is_in_range(value: &Json, parsed: f64) -> bool {
+/// False if a number has become an infinity or zero, or a whole one has been rounded.
+fn holds(value: &Json, parsed: impl Into<f64> + std::fmt::Display) -> bool {
     let Json::Number(digits) = value else { return true };
+    let whole = digits.strip_suffix(".0").unwrap_or(digits);
+    if Literal::of(whole) == Some(Literal::Integer) {
+        return whole == parsed.to_string() || whole == format!("{parsed:.0}");
+    }
+
+    let parsed: f64 = parsed.into();
     let mut mantissa = digits.bytes().take_while(|digit| !matches!(digit, b'e' | b'E'));
 
     parsed.is_finite() && (parsed != 0.0 || !mantissa.any(|digit| matches!(digit, b'1'..=b'9')))

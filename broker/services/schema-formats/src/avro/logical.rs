@@ -73,9 +73,9 @@ impl Logical {
                 let midnight = local(text).filter(|it| it.time() == Time::midnight())?;
                 return Some(since_epoch(midnight).as_secs() / SECONDS_PER_DAY);
             }
-            // The parser would drop a date and an offset.
-            Logical::Time(_) if text.trim_end_matches("+00:00").contains(['+', '-', '[']) => return None,
-            Logical::Time(digits) => (text.parse::<Time>().ok()?.duration_since(Time::midnight()), digits),
+            Logical::Time(digits) => {
+                (since_epoch(local(&format!("{EPOCH}T{}", text.trim_start_matches(['T', 't'])))?), digits)
+            }
             Logical::Timestamp(digits) => (since_epoch(utc(text)?), digits),
             Logical::LocalTimestamp(digits) => (since_epoch(local(text)?), digits),
             Logical::Decimal { .. } | Logical::Uuid => return None,

@@ -38,8 +38,6 @@ pub struct Overlap {
     /// The branch that a text, an integer and a fraction without a label mean.
     pub unlabelled: [Option<TypeId>; 3],
     pub labels: HashSet<String>,
-    /// Whether one type of column holds the values of all branches.
-    pub has_column_type: bool,
 }
 
 #[derive(Debug)]

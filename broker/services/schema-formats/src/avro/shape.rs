@@ -1,7 +1,7 @@
 //! The columns of an Avro schema.
 
 use super::logical::Logical;
-use super::model::{AvroSchema, Kind, Type, TypeId};
+use super::model::{AvroSchema, Kind, TypeId};
 use crate::shape::{MAX_DECIMAL_PRECISION, Shape, ShapeBuilder};
 
 impl AvroSchema {
@@ -11,15 +11,29 @@ impl AvroSchema {
 
     fn shape_of(&self, id: TypeId, builder: &mut ShapeBuilder<TypeId>) -> Shape {
         let own = &self.types[id];
-        match &own.kind {
-            Kind::Array(item) => builder.nested(|builder| Shape::List(Box::new(self.shape_of(*item, builder)))),
-            Kind::Map(item) => builder.nested(|builder| Shape::Map(Box::new(self.shape_of(*item, builder)))),
-            Kind::Union(branches) => self.shape_of_union(id, branches, builder),
-            Kind::Record { fields, .. } => {
+        match (own.logical, &own.kind) {
+            (Some(Logical::Decimal { precision, scale }), _) if precision <= MAX_DECIMAL_PRECISION => {
+                Shape::Decimal { precision, scale }
+            }
+            (Some(Logical::Decimal { .. }), _) => Shape::Any,
+            (Some(Logical::Date), _) => Shape::Date,
+            (Some(Logical::Timestamp(digits)), _) => Shape::Timestamp(digits),
+            (Some(Logical::LocalTimestamp(digits)), _) => Shape::LocalTimestamp(digits),
+            (Some(Logical::Uuid | Logical::Time(_)), _) | (_, Kind::String | Kind::Enum { .. }) => Shape::Text,
+            (_, Kind::Null) => Shape::Any,
+            (_, Kind::Boolean) => Shape::Boolean,
+            (_, Kind::Int) => Shape::Int,
+            (_, Kind::Long) => Shape::Long,
+            (_, Kind::Float) => Shape::Float,
+            (_, Kind::Double) => Shape::Double,
+            (_, Kind::Bytes | Kind::Fixed(_)) => Shape::Bytes,
+            (_, Kind::Array(item)) => builder.nested(|builder| Shape::List(Box::new(self.shape_of(*item, builder)))),
+            (_, Kind::Map(item)) => builder.nested(|builder| Shape::Map(Box::new(self.shape_of(*item, builder)))),
+            (_, Kind::Union(branches)) => self.shape_of_union(id, branches, builder),
+            (_, Kind::Record { fields, .. }) => {
                 let fields = fields.iter().map(|(name, field)| (name.clone(), field.kind));
                 builder.record(id, fields, |builder, kind| self.shape_of(kind, builder))
             }
-            _ => scalar_shape(own),
         }
     }
 
@@ -35,26 +49,5 @@ impl AvroSchema {
         } else {
             Shape::Any
         }
-    }
-}
-
-/// [`Shape::Any`] for another type.
-pub(super) fn scalar_shape(own: &Type) -> Shape {
-    match (own.logical, &own.kind) {
-        (Some(Logical::Decimal { precision, scale }), _) if precision <= MAX_DECIMAL_PRECISION => {
-            Shape::Decimal { precision, scale }
-        }
-        (Some(Logical::Decimal { .. }), _) => Shape::Any,
-        (Some(Logical::Date), _) => Shape::Date,
-        (Some(Logical::Timestamp(digits)), _) => Shape::Timestamp(digits),
-        (Some(Logical::LocalTimestamp(digits)), _) => Shape::LocalTimestamp(digits),
-        (Some(Logical::Uuid | Logical::Time(_)), _) | (_, Kind::String | Kind::Enum { .. }) => Shape::Text,
-        (_, Kind::Null | Kind::Array(_) | Kind::Map(_) | Kind::Union(_) | Kind::Record { .. }) => Shape::Any,
-        (_, Kind::Boolean) => Shape::Boolean,
-        (_, Kind::Int) => Shape::Int,
-        (_, Kind::Long) => Shape::Long,
-        (_, Kind::Float) => Shape::Float,
-        (_, Kind::Double) => Shape::Double,
-        (_, Kind::Bytes | Kind::Fixed(_)) => Shape::Bytes,
     }
 }

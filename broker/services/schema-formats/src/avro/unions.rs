@@ -2,8 +2,6 @@
 
 use super::logical::Logical;
 use super::model::{Kind, Overlap, Type, TypeId};
-use super::shape::scalar_shape;
-use crate::shape::Shape;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Literal {
@@ -29,11 +27,10 @@ impl Literal {
         let is_text = self == Literal::Text;
 
         match (&branch.kind, branch.logical) {
-            (_, Some(Logical::Decimal { .. })) => (!is_text).then_some(1),
+            (_, Some(Logical::Decimal { .. })) => Some(1),
             (Kind::String | Kind::Enum { .. }, _) => is_text.then_some(0),
             (Kind::Bytes | Kind::Fixed(_), _) => is_text.then_some(1),
-            (Kind::Int | Kind::Long, Some(_)) if is_text => Some(1),
-            (Kind::Int | Kind::Long, Some(_)) => (self == Literal::Integer).then_some(4),
+            (Kind::Int | Kind::Long, Some(_)) => (self != Literal::Fraction).then_some(1),
             (Kind::Int | Kind::Long, None) => (self == Literal::Integer).then_some(0),
             (Kind::Double, _) => Some(2),
             (Kind::Float, _) => Some(3),
@@ -50,16 +47,13 @@ impl Overlap {
             return None;
         }
 
-        let all = branches.iter().map(|id| &types[*id]);
-        let column = all.clone().filter(|it| !matches!(it.kind, Kind::Null)).map(scalar_shape).reduce(Shape::merge);
         Some(Box::new(Overlap {
             unlabelled: ranked.map(|branches| branches.min_by_key(|(rank, _)| *rank).map(|(_, id)| id)),
-            labels: all.map(Type::full_name).collect(),
-            has_column_type: column != Some(Shape::Any),
+            labels: branches.iter().map(|id| types[*id].full_name()).collect(),
         }))
     }
 
-    /// Whether `json` alone would be read as another branch. An object can look like a label.
+    /// Whether `json` alone may be read as another branch. An object can look like a label.
     pub fn needs_label(&self, branch: TypeId, json: &str) -> bool {
         if let Some(literal) = Literal::of(json) {
             return self.unlabelled[literal as usize] != Some(branch);

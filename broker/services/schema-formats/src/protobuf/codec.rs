@@ -14,8 +14,6 @@ use crate::error::{DataError, excerpt};
 
 /// A parsed message can take fifty times its size.
 const MAX_MESSAGE_BYTES: usize = 4 << 20;
-/// The types that are tried for one message.
-const MAX_CANDIDATES: usize = 8;
 
 impl ProtobufSchema {
     /// The type that a payload names, and the rest of the payload.
@@ -29,15 +27,11 @@ impl ProtobufSchema {
         let mut next = || read_varint(&mut source).ok().and_then(|it| usize::try_from(it).ok()).ok_or_else(unknown);
 
         let count = next()?;
-        let mut candidates = Vec::from_iter(self.file.messages().nth(if count == 0 { 0 } else { next()? }));
+        let mut message = self.file.messages().nth(if count == 0 { 0 } else { next()? }).ok_or_else(unknown)?;
         for _ in 1..count {
-            let index = next()?;
-            candidates = candidates.iter().flat_map(|parent| children_at(parent, index)).take(MAX_CANDIDATES).collect();
+            message = child_at(&message, next()?).ok_or_else(unknown)?;
         }
-
-        let bytes = &payload[source.position() as usize..];
-        let fitting = candidates.iter().find(|kind| candidates.len() == 1 || has_all_fields(kind, bytes));
-        Ok((fitting.or(candidates.first()).ok_or_else(unknown)?.clone(), bytes))
+        Ok((message, &payload[source.position() as usize..]))
     }
 
     pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
@@ -74,17 +68,8 @@ impl ProtobufSchema {
     }
 }
 
-/// The nested messages that an index can mean, the likeliest first. Clients disagree on whether it counts the entries of
-/// maps, and normalization moves those.
-fn children_at(parent: &MessageDescriptor, index: usize) -> impl Iterator<Item = MessageDescriptor> {
-    let (entries, messages): (Vec<_>, Vec<_>) = parent.child_messages().partition(MessageDescriptor::is_map_entry);
-    let exact = parent.child_messages().nth(index).filter(|child| !child.is_map_entry());
-
-    let others =
-        (index.saturating_sub(entries.len())..=index).rev().filter_map(move |index| messages.get(index).cloned());
-    exact.clone().into_iter().chain(others.filter(move |other| Some(other) != exact.as_ref()))
-}
-
-fn has_all_fields(kind: &MessageDescriptor, bytes: &[u8]) -> bool {
-    DynamicMessage::decode(kind.clone(), bytes).is_ok_and(|message| message.unknown_fields().next().is_none())
+/// No record is the entry of a map, so an index that names one is from a client that does not count those.
+fn child_at(parent: &MessageDescriptor, index: usize) -> Option<MessageDescriptor> {
+    let counted = parent.child_messages().nth(index).filter(|child| !child.is_map_entry());
+    counted.or_else(|| parent.child_messages().filter(|child| !child.is_map_entry()).nth(index))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
-use prost_reflect::{Cardinality, DescriptorPool, DynamicMessage, FieldDescriptor, Kind, ReflectMessage, Value};
+use prost_reflect::{Cardinality, DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage, Value};
 
 use crate::error::DataError;
 
@@ -30,47 +30,74 @@ pub(super) fn encode(mut message: DynamicMessage) -> Result<Vec<u8>, DataError> 
         message.set_field_by_name("value", Value::Bytes(encode(packed)?.into()));
     }
 
-    let mut out = Vec::new();
+    let mut fields = BTreeMap::new();
     for (field, value) in message.take_fields() {
-        encode_field(&field, value, &mut out).map_err(|error| error.within(field.name()))?;
+        let slot = Slot { number: field.number(), is_group: field.is_group(), kind: field.kind() };
+        let bytes = slot.encode(value, &kind, |alone, value| alone.set_field(&field, value));
+        fields.insert(slot.number, bytes.map_err(|error| error.within(field.name()))?);
     }
-
-    // Only its extensions remain.
-    out.extend(message.encode_to_vec());
-    Ok(out)
+    for (field, value) in message.take_extensions() {
+        let slot = Slot { number: field.number(), is_group: field.is_group(), kind: field.kind() };
+        let bytes = slot.encode(value, &kind, |alone, value| alone.set_extension(&field, value));
+        fields.insert(slot.number, bytes.map_err(|error| error.within(field.name()))?);
+    }
+    Ok(fields.into_values().flatten().collect())
 }
 
-fn encode_field(field: &FieldDescriptor, value: Value, out: &mut Vec<u8>) -> Result<(), DataError> {
-    match (value, field.kind()) {
-        (Value::Message(message), _) if field.is_group() => {
-            encode_key(field.number(), WireType::StartGroup, out);
+/// A field or an extension.
+struct Slot {
+    number: u32,
+    is_group: bool,
+    kind: Kind,
+}
+
+impl Slot {
+    /// The library encodes scalars, once `set` has put them into a message of their own.
+    fn encode(
+        &self,
+        value: Value,
+        parent: &MessageDescriptor,
+        set: impl FnOnce(&mut DynamicMessage, Value),
+    ) -> Result<Vec<u8>, DataError> {
+        let Kind::Message(kind) = &self.kind else {
+            let mut alone = DynamicMessage::new(parent.clone());
+            set(&mut alone, value);
+            return Ok(alone.encode_to_vec());
+        };
+
+        let mut out = Vec::new();
+        encode_messages(self, kind, value, &mut out)?;
+        Ok(out)
+    }
+}
+
+fn encode_messages(slot: &Slot, kind: &MessageDescriptor, value: Value, out: &mut Vec<u8>) -> Result<(), DataError> {
+    match value {
+        Value::Message(message) if slot.is_group => {
+            encode_key(slot.number, WireType::StartGroup, out);
             out.extend(encode(message)?);
-            encode_key(field.number(), WireType::EndGroup, out);
+            encode_key(slot.number, WireType::EndGroup, out);
         }
-        (Value::Message(message), _) => {
+        Value::Message(message) => {
             let bytes = encode(message)?;
-            encode_key(field.number(), WireType::LengthDelimited, out);
+            encode_key(slot.number, WireType::LengthDelimited, out);
             encode_varint(bytes.len() as u64, out);
             out.extend(bytes);
         }
-        (Value::List(items), Kind::Message(_)) => {
+        Value::List(items) => {
             for item in items {
-                encode_field(field, item, out)?;
+                encode_messages(slot, kind, item, out)?;
             }
         }
-        (Value::Map(entries), Kind::Message(kind)) => {
+        Value::Map(entries) => {
             for (key, value) in BTreeMap::from_iter(entries) {
                 let mut entry = DynamicMessage::new(kind.clone());
                 entry.set_field(&kind.map_entry_key_field(), key.into());
                 entry.set_field(&kind.map_entry_value_field(), value);
-                encode_field(field, Value::Message(entry), out)?;
+                encode_messages(slot, kind, Value::Message(entry), out)?;
             }
         }
-        (scalars, _) => {
-            let mut alone = DynamicMessage::new(field.parent_message().clone());
-            alone.set_field(field, scalars);
-            out.extend(alone.encode_to_vec());
-        }
+        _ => return Err(DataError::new("expected a message")),
     }
     Ok(())
 }

@@ -55,7 +55,7 @@ impl Decoding {
         };
 
         Some(Decoding {
-            decoder: Decoder::for_columns(Ok(source)),
+            decoder: Decoder::for_columns(source),
             topic: topic.to_owned(),
             is_external: matches!(schemas, Schemas::External(_)),
             columns,
