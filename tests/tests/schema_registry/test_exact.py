@@ -214,3 +214,12 @@ def test_messages_inside_any_count_as_levels():
 
     produce("deep", [{"value": b"\0" + number.to_bytes(4, "big") + b"\0" + payload}])
     fail("more than 100 levels", "consume", "deep", "--value-format", "schema")
+
+
+def test_the_last_field_counts_towards_the_size_limit():
+    number, kind = message_topic("escaped", "string text = 1;")
+    value = b"\0" + number.to_bytes(4, "big") + b"\0" + kind(text="\x01" * 3_000_000).SerializeToString()
+    create_topic("large", max_message_bytes="4000000")
+
+    assert produce("large", [{"value": value}], **{"message.max.bytes": 4_000_000}) == [None]
+    fail("bytes as JSON", "consume", "large", "--value-format", "schema")

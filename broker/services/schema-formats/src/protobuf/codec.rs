@@ -18,10 +18,6 @@ const MAX_MESSAGE_BYTES: usize = 4 << 20;
 impl ProtobufSchema {
     /// The type that a payload names, and the rest of the payload.
     pub fn message_of<'a>(&self, payload: &'a [u8]) -> Result<(MessageDescriptor, &'a [u8]), DataError> {
-        if payload.len() > MAX_MESSAGE_BYTES {
-            return Err(DataError(format!("the message has more than {MAX_MESSAGE_BYTES} bytes")));
-        }
-
         let unknown = || DataError::new("the message indexes name no message of the schema");
         let mut source = SliceSource::new(payload);
         let mut next = || read_varint(&mut source).ok().and_then(|it| usize::try_from(it).ok()).ok_or_else(unknown);
@@ -35,6 +31,10 @@ impl ProtobufSchema {
     }
 
     pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
+        if payload.len() > MAX_MESSAGE_BYTES {
+            return Err(DataError(format!("the message has more than {MAX_MESSAGE_BYTES} bytes")));
+        }
+
         let (kind, bytes) = self.message_of(payload)?;
         let message = DynamicMessage::decode(kind, Bytes::copy_from_slice(bytes)).map_err(DataError::new)?;
         json::write(&message, self.written_name)

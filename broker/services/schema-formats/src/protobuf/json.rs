@@ -72,7 +72,7 @@ impl Writer {
             }
         }
         self.depth -= 1;
-        Ok(())
+        self.check_size()
     }
 
     /// `None` if the message has no such form, and nothing is written.
@@ -136,10 +136,6 @@ impl Writer {
     }
 
     fn value(&mut self, value: &Value, kind: &Kind) -> Result<(), DataError> {
-        if self.out.len() > MAX_DECODED_BYTES {
-            return Err(DataError(format!("the value has more than {MAX_DECODED_BYTES} bytes as JSON")));
-        }
-
         match value {
             Value::Bool(it) => self.scalar(it),
             Value::I32(it) => self.scalar(it),
@@ -205,7 +201,15 @@ impl Writer {
     }
 
     fn scalar(&mut self, value: &(impl Serialize + ?Sized)) -> Result<(), DataError> {
-        serde_json::to_writer(&mut self.out, value).map_err(DataError::new)
+        serde_json::to_writer(&mut self.out, value).map_err(DataError::new)?;
+        self.check_size()
+    }
+
+    fn check_size(&self) -> Result<(), DataError> {
+        if self.out.len() > MAX_DECODED_BYTES {
+            return Err(DataError(format!("the value has more than {MAX_DECODED_BYTES} bytes as JSON")));
+        }
+        Ok(())
     }
 }
 
