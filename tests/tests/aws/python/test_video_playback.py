@@ -60,6 +60,24 @@ def test_clips_and_playlists_have_the_same_frames():
         clip("libx264", 100, 200)
 
 
+def test_a_transport_stream_has_the_same_pictures_and_sound():
+    def sound(source):
+        return ffmpeg("-i", source, "-vn", "-c:a", "copy", "-bsf:a", "aac_adtstoasc", "-map", "0:a", "-f", "data", "-")
+
+    for codec in ("libx264", "libx265"):
+        url = hls_url(codec, ContainerFormat="MPEG_TS", PlaybackMode="ON_DEMAND", HLSFragmentSelector=selector())
+        assert "EXT-X-MAP" not in playlist(url)
+        assert pictures(url) == pictures(recording(codec=codec))
+        assert sound(url) == sound(hls_url(codec)) != b""
+
+
+def test_unknown_elements_are_skipped():
+    create("unknown")
+    unknown = [b"\x1a\xbc\xde\xf0\x83abc", b"\x4f\xff\x80", b"\x2a\xaa\xaa\x81x", b"\x84\x81x"]
+    put("unknown", HEADER + b"".join(each + part for each, part in zip(unknown, CLUSTERS, strict=True)))
+    assert pictures(clip("unknown")) == pictures(recording())
+
+
 def test_clips_hold_g711():
     for law in ("alaw", "mulaw"):
         sources = "-f lavfi -i testsrc2=size=160x120:rate=25 -f lavfi -i sine=sample_rate=8000 -t 2"

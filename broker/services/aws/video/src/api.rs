@@ -25,11 +25,12 @@ pub static API: Api<Video> = Api {
         operation!("GetClip", archive::get_clip).consumes().route("POST /getClip").note("Returns fragmented MP4."),
         operation!("GetDataEndpoint", streams::get_data_endpoint).route("POST /getDataEndpoint"),
         operation!("GetHLSStreamingSessionURL", hls::create_session).route("POST /getHLSStreamingSessionURL")
-            .note("Only FRAGMENTED_MP4. DiscontinuityMode defaults to ON_DISCONTINUITY."),
+            .note("DiscontinuityMode defaults to ON_DISCONTINUITY."),
         operation!("GetHLSMasterPlaylist", hls::master).route("GET /hls/v1/getHLSMasterPlaylist.m3u8").unsigned().note(SESSION),
         operation!("GetHLSMediaPlaylist", hls::media).route("GET /hls/v1/getHLSMediaPlaylist.m3u8").unsigned().note(SESSION),
         operation!("GetMP4InitFragment", hls::init).consumes().route("GET /hls/v1/getMP4InitFragment.mp4").unsigned().note(SESSION),
         operation!("GetMP4MediaFragment", hls::segment).consumes().route("GET /hls/v1/getMP4MediaFragment.mp4").unsigned().note(SESSION),
+        operation!("GetTSFragment", hls::ts_segment).consumes().route("GET /hls/v1/getTSFragment.ts").unsigned().note(SESSION),
         operation!("GetImages", images::get_images).consumes().route("POST /getImages").note("Needs ffmpeg on the broker."),
         operation!("GetMedia", get_media::get_media).consumes().route("POST /getMedia"),
         operation!("GetMediaForFragmentList", get_media::for_fragment_list).consumes().route("POST /getMediaForFragmentList"),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::ingest::{Action, Ingest};
 use crate::matroska::{Cluster, ClusterCollector, Parser, sample, write_cluster, write_tags};
-use crate::mp4;
+use crate::{mp4, mpeg_ts};
 
 pub fn seeds() -> Vec<Vec<u8>> {
     let tags = write_tags(&[("A", "1".to_owned())]);
@@ -57,7 +57,11 @@ pub fn check(input: &[u8]) {
         parser.push(&rewritten);
 
         let again = std::iter::from_fn(|| parser.next_event().ok()?).find_map(|event| collector.add(event).ok()?);
-        let data = |cluster: Cluster| cluster.frames.into_iter().map(|frame| frame.data).collect::<Vec<_>>();
-        assert_eq!(again.map(data), Some(data(cluster)));
+        let data = |cluster: &Cluster| cluster.frames.iter().map(|frame| frame.data.clone()).collect::<Vec<_>>();
+        assert_eq!(again.as_ref().map(data), Some(data(&cluster)));
+
+        for piece in mpeg_ts::segment(cluster, 0).into_iter().flatten().flatten() {
+            assert!(piece.chunks(188).all(|packet| packet.len() == 188 && packet[0] == 0x47));
+        }
     }
 }

@@ -12,6 +12,7 @@ mod ingest;
 mod keys;
 pub mod matroska;
 mod mp4;
+mod mpeg_ts;
 mod operations;
 mod rotation;
 mod search;

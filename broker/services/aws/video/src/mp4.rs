@@ -43,7 +43,7 @@ fn g711_entry(track: &Track) -> Option<[u8; 4]> {
     G711.into_iter().find(|(number, _)| *number == format).map(|(_, entry)| entry)
 }
 
-fn ticks(ns: i64) -> i64 {
+pub fn ticks(ns: i64) -> i64 {
     (i128::from(ns) * i128::from(TIMESCALE) / 1_000_000_000) as i64
 }
 
@@ -55,7 +55,7 @@ fn encode(atom: &impl Encode) -> Result<Vec<u8>, Error> {
         .map_err(|error| Error::new("InvalidMediaFrameException", format!("The media does not fit MP4: {error}")))
 }
 
-fn codec(track: &Track, purpose: Purpose) -> Result<Codec, Error> {
+pub fn codec(track: &Track, purpose: Purpose) -> Result<Codec, Error> {
     let name = format!("Track {} has the codec {:.40}", track.number, track.codec);
     let is_g711 = g711_entry(track).is_some() && purpose != Purpose::Hls;
     let is_supported = is_g711 || [H264, H265, "A_AAC"].contains(&track.codec.as_str());

@@ -18,9 +18,10 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
         DiscontinuityMode::Never => 0,
         DiscontinuityMode::OnDiscontinuity => entry.discontinuities,
     };
+    let (version, file) = if session.is_mpeg_ts { (3, "getTSFragment.ts") } else { (7, "getMP4MediaFragment.mp4") };
     let longest_ms = entries.iter().map(Entry::duration_ms).max().unwrap_or(0);
     let mut lines = vec![
-        "#EXTM3U\n#EXT-X-VERSION:7".to_owned(),
+        format!("#EXTM3U\n#EXT-X-VERSION:{version}"),
         format!("#EXT-X-TARGETDURATION:{}", ((longest_ms + 500) / 1000).max(1)),
         format!("#EXT-X-MEDIA-SEQUENCE:{}", entries.first().map_or(0, |entry| entry.offset - session.first)),
         format!("#EXT-X-DISCONTINUITY-SEQUENCE:{}", entries.first().map_or(0, discontinuities)),
@@ -32,7 +33,7 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
         if previous.is_some_and(|previous| discontinuities(previous) != discontinuities(entry)) {
             lines.push("#EXT-X-DISCONTINUITY".to_owned());
         }
-        if previous.is_none_or(|previous| previous.tracks_hash != entry.tracks_hash) {
+        if !session.is_mpeg_ts && previous.is_none_or(|previous| previous.tracks_hash != entry.tracks_hash) {
             lines.push(format!("#EXT-X-MAP:URI=\"getMP4InitFragment.mp4?{query}\""));
         }
 
@@ -43,7 +44,7 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
                 String::from_utf8_lossy(&time.unwrap_or_default()).trim_matches('"')
             ));
         }
-        lines.push(format!("#EXTINF:{:.3},\ngetMP4MediaFragment.mp4?{query}", entry.duration_ms() as f64 / 1000.0));
+        lines.push(format!("#EXTINF:{:.3},\n{file}?{query}", entry.duration_ms() as f64 / 1000.0));
     }
 
     lines.extend(is_final.then(|| "#EXT-X-ENDLIST".to_owned()));

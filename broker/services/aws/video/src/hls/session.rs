@@ -40,6 +40,8 @@ pub struct Session {
     pub max_fragments: usize,
     pub discontinuities: DiscontinuityMode,
     pub shows_timestamps: bool,
+    #[serde(default)]
+    pub is_mpeg_ts: bool,
 }
 
 impl Session {

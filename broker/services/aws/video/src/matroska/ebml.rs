@@ -22,10 +22,9 @@ pub const SIMPLE_BLOCK: u32 = 0xA3;
 pub const BLOCK_GROUP: u32 = 0xA0;
 pub const BLOCK: u32 = 0xA1;
 pub const REFERENCE_BLOCK: u32 = 0xFB;
-/// SeekHead, Cues, Chapters, Attachments, Void and CRC-32.
-pub const IGNORED_IN_SEGMENT: [u32; 6] = [0x114D_9B74, 0x1C53_BB6B, 0x1043_A770, 0x1941_A469, 0xEC, CRC_32];
-/// Position, PrevSize, SilentTracks, Void and CRC-32.
-pub const IGNORED_IN_CLUSTER: [u32; 5] = [0xA7, 0xAB, 0x5854, 0xEC, CRC_32];
+/// SeekHead, Cues, Chapters and Attachments.
+pub const IGNORED_IN_SEGMENT: [u32; 4] = [0x114D_9B74, 0x1C53_BB6B, 0x1043_A770, 0x1941_A469];
+pub const VOID: u32 = 0xEC;
 /// A Segment of unknown size.
 pub const SEGMENT_START: [u8; 12] = [0x18, 0x53, 0x80, 0x67, 0x01, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];
 const MAX_DEPTH: usize = 16;
@@ -55,9 +54,9 @@ impl Head {
         self.size.ok_or_else(|| invalid(format!("the element {:#X} has no size", self.id)))
     }
 
-    /// Only the ids of a Segment and its children, and that of the EBML header, have 4 bytes.
+    /// Whether it is the EBML header, a Segment, or a known child of one.
     pub fn ends_cluster(self) -> bool {
-        self.id > 0xFF_FFFF
+        [EBML, SEGMENT, INFO, TRACKS, TAGS, CLUSTER].contains(&self.id) || IGNORED_IN_SEGMENT.contains(&self.id)
     }
 }
 

@@ -168,8 +168,10 @@ impl Parser {
             ebml::SEGMENT => self.input.advance(head.len),
             ebml::CLUSTER => return self.start_cluster(head),
             ebml::EBML | ebml::INFO | ebml::TRACKS | ebml::TAGS => return self.metadata(head),
-            id if ebml::IGNORED_IN_SEGMENT.contains(&id) => self.skip = head.len as u64 + head.known_size()?,
-            id => return Err(invalid(format!("a Segment cannot contain the element {id:#X}"))),
+            id @ (ebml::TIMESTAMP | ebml::SIMPLE_BLOCK | ebml::BLOCK_GROUP | ebml::BLOCK) => {
+                return Err(invalid(format!("a Segment cannot contain the element {id:#X}")));
+            }
+            _ => self.skip = head.len as u64 + skipped_size(head)?,
         }
         Ok(Step::Continue)
     }
@@ -214,6 +216,15 @@ impl Parser {
     }
 }
 
+/// Readers skip unknown elements. Damaged data looks like a large one, which would hide the frames that follow.
+fn skipped_size(head: Head) -> Result<u64, MediaError> {
+    let size = head.known_size()?;
+    if size > MAX_METADATA_BYTES && head.id != ebml::VOID && !ebml::IGNORED_IN_SEGMENT.contains(&head.id) {
+        return Err(invalid(format!("the unknown element {:#X} exceeds {MAX_METADATA_BYTES} bytes", head.id)));
+    }
+    Ok(size)
+}
+
 pub fn check_tag_bytes(bytes: u64) -> Result<(), MediaError> {
     if bytes <= MAX_METADATA_BYTES {
         return Ok(());
@@ -237,10 +248,11 @@ impl OpenCluster {
         let size = head.known_size()?;
         let in_group = self.group.is_some();
         let is_block = head.id == if in_group { ebml::BLOCK } else { ebml::SIMPLE_BLOCK };
-        let is_known =
-            matches!(head.id, ebml::TIMESTAMP | ebml::BLOCK_GROUP) || ebml::IGNORED_IN_CLUSTER.contains(&head.id);
-        if !(is_block || is_known || in_group) {
+        if !in_group && (head.id == ebml::BLOCK || head.ends_cluster()) {
             return Err(invalid(format!("a Cluster cannot contain the element {:#X}", head.id)));
+        }
+        if !(is_block || in_group || head.id == ebml::BLOCK_GROUP) {
+            skipped_size(head)?;
         }
         if self.group.as_ref().map(|group| group.end).or(self.end).is_some_and(|end| start + size > end) {
             return Err(invalid("an element is larger than its parent"));

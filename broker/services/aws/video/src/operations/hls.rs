@@ -16,9 +16,10 @@ use super::lookup::StreamRef;
 use super::shapes::{self, data_endpoint};
 use crate::hls::{DiscontinuityMode, PlaybackMode, Session, master_playlist, media_playlist};
 use crate::index::Entry;
-use crate::mp4;
+use crate::matroska::Cluster;
 use crate::search::{Selector, no_fragments};
 use crate::service::{Media, OpenStream, Video};
+use crate::{mp4, mpeg_ts};
 
 const PLAYLIST_TYPE: &str = "application/vnd.apple.mpegurl";
 const DEFAULT_EXPIRES_SECONDS: i64 = 300;
@@ -41,9 +42,11 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let target = StreamRef::new(&input.stream_name, &input.stream_arn);
     let stream = video.open(target.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
-    if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
-        return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
-    }
+    let is_mpeg_ts = match input.container_format.as_deref() {
+        None | Some("FRAGMENTED_MP4") => false,
+        Some("MPEG_TS") => true,
+        Some(_) => return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4 or MPEG_TS.")),
+    };
 
     let mode = input.playback_mode.unwrap_or(PlaybackMode::Live);
     let created_ms = Timestamp::now().0;
@@ -60,6 +63,9 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let last = entries.last().filter(|last| mode != PlaybackMode::Live || last.is_recent(MAX_LIVE_AGE_MS));
     let (first, last) = entries.first().zip(last).ok_or_else(no_fragments)?;
     stream.init_segment(first, mp4::Purpose::Hls).await?;
+    if is_mpeg_ts {
+        mpeg_ts::check(&Cluster::read(&video.load(&stream, first).await?, first.cluster_start)?.header)?;
+    }
 
     let session = Session {
         user: Some(call.principal.to_string()),
@@ -72,6 +78,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
         expires_ms: created_ms + seconds * 1000,
         max_fragments,
         discontinuities: input.discontinuity_mode.unwrap_or(DiscontinuityMode::OnDiscontinuity),
+        is_mpeg_ts,
         shows_timestamps: input.display_fragment_timestamp == Some(HlsDisplayFragmentTimestamp::Always),
     };
 
@@ -138,4 +145,12 @@ pub async fn segment(video: Arc<Video>, call: Call) -> Result<Response, Error> {
     let (stream, entry, position_ns) = requested(&video, &call).await?;
     let _permit = video.connect(&stream)?;
     respond(mp4::CONTENT_TYPE, video.media_segment(&stream, &entry, position_ns).await?)
+}
+
+pub async fn ts_segment(video: Arc<Video>, call: Call) -> Result<Response, Error> {
+    let (stream, entry, position_ns) = requested(&video, &call).await?;
+    let _permit = video.connect(&stream)?;
+
+    let cluster = Cluster::read(&video.load(&stream, &entry).await?, entry.cluster_start)?;
+    respond(mpeg_ts::CONTENT_TYPE, stream::iter(mpeg_ts::segment(cluster, position_ns - entry.start_ns)?).boxed())
 }
