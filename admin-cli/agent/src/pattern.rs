@@ -22,7 +22,18 @@ pub fn translate(java: &str) -> String {
             Some('W') => out += "[[:^word:]]",
             Some('s') => out += "[[:space:]]",
             Some('S') => out += "[[:^space:]]",
-            Some('h') => out += "[[:blank:]]",
+            Some('h') => out += r"[\t\p{Zs}\u{180e}]",
+            Some('H') => out += r"[^\t\p{Zs}\u{180e}]",
+            Some('v') => out += r"[\n-\r\u{85}\u{2028}\u{2029}]",
+            Some('V') => out += r"[^\n-\r\u{85}\u{2028}\u{2029}]",
+            Some('R') => out += r"(?:\r\n|[\n-\r\u{85}\u{2028}\u{2029}])",
+            Some('Z') => out += r"(?:(?:\r\n|[\n\r\u{85}\u{2028}\u{2029}])?\z)",
+            Some('e') => out += r"\x1b",
+            Some('c') if let Some(letter) = chars.next().filter(char::is_ascii) => {
+                out += &format!("\\x{:02x}", u32::from(letter) ^ 0x40);
+                rest = chars.as_str();
+            }
+            Some(literal) if !literal.is_ascii() => out.push(literal),
             Some(literal @ ('<' | '>')) => out.push(literal),
             Some('0') if let Some((code, after)) = octal(rest) => {
                 out += &format!("\\x{code:02x}");
@@ -33,8 +44,8 @@ pub fn translate(java: &str) -> String {
                 out += &regex::escape(quoted);
                 rest = after;
             }
-            Some('p') if let Some((class, after)) = posix_class(rest) => {
-                out += &format!("[[:{}:]]", class.to_ascii_lowercase());
+            Some(kind @ ('p' | 'P')) if let Some((class, after)) = posix_class(rest) => {
+                out += &format!("[[:{}{}:]]", if kind == 'P' { "^" } else { "" }, class.to_ascii_lowercase());
                 rest = after;
             }
             other => out.extend(std::iter::once('\\').chain(other)),
@@ -58,7 +69,7 @@ fn posix_class(text: &str) -> Option<(&'static str, &str)> {
 }
 
 /// The last line of the parser's message, which omits the translated pattern. `regex` offers only text.
-pub fn explain(error: &regex::Error) -> String {
+pub fn explain(error: &impl std::error::Error) -> String {
     let message = error.to_string();
     format!("is not a valid pattern: {}", message.lines().last().unwrap_or_default().trim_start_matches("error: "))
 }
@@ -72,6 +83,8 @@ mod tests {
         let matches = |java: &str, text: &str| regex::Regex::new(&translate(java)).unwrap().is_match(text);
         assert!(matches(r"^\<\d+\>[\w:/]+\s[+\-]\Q(a.b)\E\p{Alpha}\\d$", r"<13>a:/ -(a.b)x\d"));
         assert!(matches(r"^\001\0101\0400\018$", "\u{1}A 0\u{1}8"));
+        assert!(matches(r"^\e\[\d+m(\w+)\Z", "\u{1b}[31mred"));
+        assert!(matches(r"^\cI\R\v\V\h\H\P{Alpha}\§$", "\t\r\n\na\u{a0}bé§"));
         assert!(!matches(r"\d", "٣"));
         assert!(matches(r"^[^\s\d]\S$", "éé"));
     }

@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use regex::Regex;
+use fancy_regex::{Match, Regex};
 
 use crate::json::Json;
 use crate::pattern;
@@ -70,8 +70,9 @@ impl LogParser {
     }
 
     pub fn values<'a>(&self, record: &'a str) -> Result<Vec<Json<'a>>, &'static str> {
-        let groups = self.pattern.captures(record).ok_or("it does not match the log format")?;
-        let value = |group: Option<regex::Match<'a>>| match group.map(|group| group.as_str()) {
+        let groups = self.pattern.captures(record).map_err(|_| "the pattern needs too much backtracking for it")?;
+        let groups = groups.ok_or("it does not match the log format")?;
+        let value = |group: Option<Match<'a>>| match group.map(|group| group.as_str()) {
             None => Json::Null,
             Some("-") if self.dash_is_null => Json::Null,
             Some(text) => Json::Text(Cow::Borrowed(text)),
