@@ -9,6 +9,16 @@ use crate::error::Error;
 /// The largest size that the length field of an uncompressed batch can express.
 const MAX_DECOMPRESSED_BYTES: u64 = i32::MAX as u64;
 
+/// A record that does not keep the rest of its response in memory.
+pub fn copied(record: &Record) -> Record {
+    let headers = record.headers.iter().map(|(name, value)| (Bytes::copy_from_slice(name), copied_field(value)));
+    Record { key: copied_field(&record.key), value: copied_field(&record.value), headers: headers.collect(), ..*record }
+}
+
+fn copied_field(field: &Option<Bytes>) -> Option<Bytes> {
+    field.as_deref().map(Bytes::copy_from_slice)
+}
+
 /// Approximate bytes that a record takes in an uncompressed batch.
 pub fn estimated_size(record: &Record) -> usize {
     let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);

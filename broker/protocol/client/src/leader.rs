@@ -1,5 +1,6 @@
 //! Requests for one partition, on a connection to its leader. The caller routes and retries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use crate::batch::{Record, estimated_size};
 use crate::client::Client;
 use crate::connection::Connection;
 use crate::error::{Error, check};
+use crate::position::BatchEpochs;
 use crate::protocol::{IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, topic_name};
 
 /// How long the leader may wait for its followers.
@@ -41,6 +43,28 @@ impl Client {
         let no_leader = || Error::NoLeader { topic: topic.to_owned(), partitions: vec![partition] };
         let leader = self.leader(topic, partition).ok_or_else(no_leader)?;
         self.broker(&leader).connection().await
+    }
+}
+
+impl Connection {
+    /// The last stable offsets of the partitions that this broker leads. Those with an error are omitted.
+    pub async fn stable_ends(&self, topic: &str, partitions: &[i32]) -> Result<BTreeMap<i32, i64>, Error> {
+        const LATEST: i64 = -1;
+
+        let partitions = partitions
+            .iter()
+            .map(|index| ListOffsetsPartition::default().with_partition_index(*index).with_timestamp(LATEST));
+        let topic = ListOffsetsTopic::default().with_name(topic_name(topic)).with_partitions(partitions.collect());
+        let request = ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_isolation_level(IsolationLevel::ReadCommitted as i8)
+            .with_topics(vec![topic]);
+
+        let results = self.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions);
+        Ok(results
+            .filter(|result| result.error_code == 0)
+            .map(|result| (result.partition_index, result.offset))
+            .collect())
     }
 }
 
@@ -179,14 +203,20 @@ impl Leader<'_> {
     }
 
     pub async fn fetch(self, read: Read) -> Result<Fetched, Error> {
+        self.fetch_with_epochs(read).await.map(|(fetched, _)| fetched)
+    }
+
+    pub async fn fetch_with_epochs(self, read: Read) -> Result<(Fetched, BatchEpochs), Error> {
         let Read { from, max_bytes, .. } = read;
         let data = self.fetch_data(read, IsolationLevel::ReadCommitted).await?;
         let mut aborted = AbortedFilter::new(data.aborted_transactions.unwrap_or_default());
         let mut fetched = Fetched { next_offset: from, ..Fetched::at_end(data.last_stable_offset) };
+        let mut epochs = BatchEpochs::default();
         let mut bytes = 0;
 
         for batch in Batches::new(data.records.unwrap_or_default()) {
             let batch = batch.map_err(|error| Error::CorruptBatch(error.to_string()))?;
+            epochs.push(batch.view().base_offset(), batch.view().leader_epoch());
             if !aborted.skip_if_aborted(batch.view()) && !batch.view().is_control() {
                 let Page { records, is_partial } = match self.decode(&batch, from, max_bytes) {
                     // The records before this batch are readable. The next read reports the error.
@@ -198,7 +228,7 @@ impl Leader<'_> {
                 fetched.records.extend(records);
                 fetched.has_append_times = batch.view().is_log_append_time();
                 if let Some(next_offset) = resume_at {
-                    return Ok(Fetched { next_offset, ..fetched });
+                    return Ok((Fetched { next_offset, ..fetched }, epochs));
                 }
             }
 
@@ -208,7 +238,7 @@ impl Leader<'_> {
             }
         }
 
-        Ok(fetched)
+        Ok((fetched, epochs))
     }
 
     fn decode(&self, batch: &Batch, from: i64, max_bytes: usize) -> Result<Page, Error> {
@@ -241,10 +271,15 @@ impl Leader<'_> {
 
     /// The log end offset, which includes records that are not committed yet.
     pub async fn log_end(self) -> Result<i64, Error> {
+        self.epoch_end(self.epoch).await
+    }
+
+    /// The first offset that a leader after `epoch` has written, or else the log end offset.
+    pub async fn epoch_end(self, epoch: i32) -> Result<i64, Error> {
         let partition = OffsetForLeaderPartition::default()
             .with_partition(self.partition)
             .with_current_leader_epoch(self.epoch)
-            .with_leader_epoch(self.epoch);
+            .with_leader_epoch(epoch);
         let topic = OffsetForLeaderTopic::default().with_topic(topic_name(self.topic)).with_partitions(vec![partition]);
         let request = OffsetForLeaderEpochRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
         let result = only(self.connection.send(&request).await?.topics.into_iter().flat_map(|topic| topic.partitions))?;

@@ -25,6 +25,7 @@ mod metadata;
 mod mock;
 mod pipeline;
 pub mod pool;
+pub mod position;
 pub mod producer;
 mod protocol;
 pub mod sasl;
@@ -34,7 +35,7 @@ mod tests;
 pub mod tls;
 pub mod transport;
 
-pub use batch::{Record, decode_records, encode_batch, estimated_size};
+pub use batch::{Record, copied, decode_records, encode_batch, estimated_size};
 pub use broker::BrokerClient;
 pub use call_error::CallError;
 pub use client::Client;
@@ -44,6 +45,7 @@ pub use coordinator::retry_while_loading;
 pub use error::{ConnectError, Error, HandshakeError, UnreachableCause, check};
 pub use metadata::Broker;
 pub use millrace_records::Compression;
+pub use millrace_wire::messages::MetadataResponse;
 pub use protocol::{
     IsolationLevel, Offsets, SERVER_TIMEOUT_MS, TopicPartition, group_id, is_retriable, name_of, str_bytes, topic_name,
 };

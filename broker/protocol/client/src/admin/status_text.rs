@@ -40,6 +40,33 @@ pub enum MappingCode<'a> {
     Other(&'a str),
 }
 
+/// The message of a delivery stream's error for a log, and for a user who may not read the records. Processors and
+/// destinations quote them.
+pub fn redact_delivery_error<'a>(code: &str, message: &'a str) -> &'a str {
+    const OWN_SERVICES: [&str; 8] =
+        ["Glue", "InternalError", "InvalidConfiguration", "Memory", "S3", "Secrets", "SlowResponse", "Source"];
+    const OWN_KINDS: [&str; 8] = [
+        "AccessDenied",
+        "ConnectionFailed",
+        "EntityNotFound",
+        "InvalidSchema",
+        "NotAllowed",
+        "NotConfigured",
+        "ResponseTimeout",
+        "SchemaRegistryUnavailable",
+    ];
+
+    let (service, kind) = code.split_once('.').unwrap_or((code, ""));
+    if OWN_SERVICES.contains(&service) || OWN_KINDS.contains(&kind) {
+        message
+    } else {
+        "the details are shown only to users who may read the records"
+    }
+}
+
+/// The [`MappingCode::Other`] of a delivery that waits for memory.
+pub const MEMORY_EXHAUSTED: &str = "Memory.Exhausted";
+
 impl<'a> MappingCode<'a> {
     pub fn from_name(name: &'a str) -> MappingCode<'a> {
         match name.split_once('.') {
