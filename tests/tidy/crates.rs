@@ -59,7 +59,7 @@ pub const CRATES: &[(&str, &str)] = &[
     ("broker/services/aws/delivery", "aws client frontend http-client kinesis metadata security tasks"),
     (
         "broker/services/aws/lambda",
-        "aws aws-model client delivery frontend kinesis metadata records security tasks wire",
+        "aws aws-model client delivery frontend http kinesis metadata records security tasks wire",
     ),
     ("broker/services/aws/dynamodb", "aws aws-model frontend kinesis leases metadata security wire"),
     ("broker/services/aws/cloudwatch", "aws aws-model"),

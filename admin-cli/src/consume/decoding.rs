@@ -1,5 +1,6 @@
 //! Replaces the keys and values of consumed records with their text.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clap::Args;
@@ -32,7 +33,8 @@ pub struct Decoding {
     decoder: Decoder,
     /// The parts that are decoded.
     formats: Vec<(Part, Format)>,
-    has_warned: bool,
+    /// Each kind of warning appears once.
+    warned: BTreeSet<&'static str>,
 }
 
 impl DecodeOptions {
@@ -46,7 +48,7 @@ impl DecodeOptions {
         }
 
         let registry = access.optional_registry()?.map(|client| Arc::new(client) as Arc<dyn SchemaSource>);
-        Ok(Some(Decoding { decoder: Decoder::new(registry.map_err(str::to_owned)), formats, has_warned: false }))
+        Ok(Some(Decoding { decoder: Decoder::new(registry.map_err(str::to_owned)), formats, warned: BTreeSet::new() }))
     }
 }
 
@@ -80,12 +82,15 @@ impl Decoding {
             self.decoder.load(field, *format).await.map_err(|error| error.to_string())?;
             let decoded = self.decoder.decode(field, *format).map_err(|error| error.0)?;
 
-            if let Some(why) = decoded.problem.filter(|_| !self.has_warned) {
-                warn(&format!(
-                    "{topic}-{partition}@{} is not decoded, and later ones may not be: {why}",
-                    stored.offset
-                ));
-                self.has_warned = true;
+            let state = if decoded.format == Format::Schema {
+                "is ambiguous, and later ones may be"
+            } else {
+                "is not decoded, and later ones may not be"
+            };
+            if let Some(why) = decoded.problem
+                && self.warned.insert(state)
+            {
+                warn(&format!("{topic}-{partition}@{} {state}: {why}", stored.offset));
             }
             *(if *part == Part::Key { &mut record.key } else { &mut record.value }) = Some(decoded.text.into());
         }

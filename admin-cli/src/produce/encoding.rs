@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use millrace_formats::{Checks, Encoder, Format, Part, Schema, SchemaId};
+use millrace_formats::{Encoder, Format, Part, SchemaId};
 
 use crate::connection::ConnectionOptions;
 use crate::error::Error;
@@ -53,10 +53,6 @@ impl EncodeOptions {
             Err(_) => registry.version(name, None).await?,
         };
 
-        let unusable = |why: String| Error::failed(format!("schema {name}: {why}"), "");
-        let id = found.id.ok_or_else(|| unusable("the registry returned no id".to_owned()))?;
-        let parsed = Schema::parse(&registry.source(&found).await?, Checks::Lenient);
-        let parsed = parsed.map_err(|error| unusable(error.to_string()))?;
-        Encoder::with_schema(id, parsed, message.as_deref()).map(Some).map_err(|error| unusable(error.0))
+        Ok(Some(registry.encoder(&found, message.as_deref()).await?))
     }
 }

@@ -184,7 +184,7 @@ impl LineOptions {
                 first_blank = first_blank.or((self.format == Format::Text).then_some(number));
             } else if let Some(blank) = first_blank {
                 return self.draft(Bytes::new()).map(drop).map_err(|why| format!("line {blank}: {why}"));
-            } else if self.format == Format::Text || !is_blank {
+            } else if !is_blank || self.is_record(text) {
                 let draft = self.draft(line.slice_ref(text)).and_then(|draft| self.encode(draft));
                 sink.push(draft.map_err(|why| format!("line {number}: {why}"))?, length);
             }
@@ -217,6 +217,12 @@ impl LineOptions {
         let at = line.windows(separator.len()).position(|window| window == separator);
         let at = at.ok_or_else(|| format!("has no {:?} between key and value", String::from_utf8_lossy(separator)))?;
         Ok((None, self.record(Some(line.slice(..at)), line.slice(at + separator.len()..))))
+    }
+
+    /// For a blank line.
+    fn is_record(&self, line: &[u8]) -> bool {
+        let is_value = self.value_encoder.as_ref().is_none_or(Encoder::takes_blank_text);
+        self.format == Format::Text && (is_value || self.separator.is_some() || (self.tombstones && line.is_empty()))
     }
 
     fn encode(&self, mut draft: InputRecord) -> Result<InputRecord, String> {

@@ -35,6 +35,10 @@ pub const MAPPING_PROGRESS_PREFIX: &str = "lambda-progress/";
 pub const LINK_KEY_PREFIX: &str = "link/";
 /// What deleted links have left behind.
 pub const DELETED_LINKS_PREFIX: &str = "link/deleted/";
+/// Begins the keys of the schema registry's documents.
+pub const REGISTRY_KEY_PREFIX: &str = "registry/";
+/// Followed by the id of a broker that has `schema.registry.listeners`.
+pub const REGISTRY_BROKER_PREFIX: &str = "registry/brokers/";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

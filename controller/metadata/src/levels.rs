@@ -57,3 +57,7 @@ pub const LOCAL_STARTS: i16 = 20;
 
 /// The [`MILLRACE_VERSION`] level at which a link stores what it knows of its source: in documents, and with group offsets.
 pub const LINK_COMPARISONS: i16 = 21;
+
+/// The [`MILLRACE_VERSION`] level at which sequence numbers and the positions of deliveries have leader epochs, a stream
+/// stores its horizon, and the metadata has the schema registry's brokers and its highest id.
+pub const CONFIRMED_POSITIONS: i16 = 22;

@@ -31,6 +31,7 @@ pub mod quota;
 pub mod record;
 pub mod replica_logs;
 pub mod rfc3339;
+pub mod schemas_topic;
 pub mod scram;
 pub mod text;
 pub mod tiering;

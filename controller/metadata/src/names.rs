@@ -1,5 +1,6 @@
 //! Topic name validation and the names of internal topics.
 
+use crate::document::{FIREHOSE_TOPIC_PREFIX, VIDEO_TOPIC_PREFIX};
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::TOPIC_NAME_MAX;
 
@@ -33,6 +34,13 @@ pub fn is_internal(name: &str) -> bool {
 /// evicted.
 pub fn is_service_state(name: &str) -> bool {
     is_internal(name) || name == SCHEMAS
+}
+
+/// Whether a service of the cluster uses the name, for a topic or in ACLs. No stream may take it.
+pub fn is_reserved(name: &str) -> bool {
+    const PREFIXES: [&str; 4] = [CONNECT_PREFIX, FIREHOSE_TOPIC_PREFIX, SUBJECT_PREFIX, VIDEO_TOPIC_PREFIX];
+
+    is_service_state(name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Validates a topic name as Kafka does (`clients/…/common/internals/Topic.java`).

@@ -12,6 +12,7 @@ use millrace_metadata::tiering::enables_tiering;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, ResourceKind};
 
 use crate::election::sweep_topics;
+use crate::service_topics::{POLICY, check_policy};
 use crate::validation::{distinct, invalid_request, limit_reached};
 use crate::{Defaults, Draft, disable_tiering, maintenance, tiering};
 
@@ -68,7 +69,7 @@ pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Def
     check_min_isr_scope(resource, &before, &after)?;
     validate(draft.image(), resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
-    check_stream_settings(draft.image(), resource, &before, &after)?;
+    check_fixed_settings(draft.image(), resource, &before, &after)?;
 
     let is_new = before.is_empty() && !after.is_empty();
     // Group configs may precede their group, so nothing else bounds their number.
@@ -288,16 +289,20 @@ fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
     }
 }
 
-/// A stream's readers expect every record, with its arrival time.
-fn check_stream_settings(
+/// The schema registry and a stream's readers expect every record, and the latter its arrival time.
+fn check_fixed_settings(
     image: &Image,
     resource: &ConfigResource,
     before: &Values,
     after: &Values,
 ) -> Result<(), ApiError> {
     let topic = image.topic(&resource.name).filter(|_| resource.kind == ResourceKind::Topic);
+    if topic.is_some() && before.get(POLICY) != after.get(POLICY) {
+        check_policy(image, &resource.name, after.get(POLICY))?;
+    }
+
     let is_owned = topic.is_some_and(|topic| topic.owner.is_some());
-    let fixed = ["cleanup.policy", "message.timestamp.type"];
+    let fixed = [POLICY, "message.timestamp.type"];
     match fixed.into_iter().find(|key| is_owned && before.get(*key) != after.get(*key)) {
         Some(key) => {
             let value = before.get(key).map_or("its default", String::as_str);

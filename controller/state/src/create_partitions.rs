@@ -9,13 +9,14 @@ use crate::create_topics::{place, validate_assignment};
 use crate::placement::{Loads, new_partition};
 use crate::rollback::Rollback;
 use crate::validation::{distinct, limit_reached};
-use crate::{Cx, Draft, read_only};
+use crate::{Cx, Draft, read_only, service_topics};
 
 pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx<'_>) -> Vec<TopicResult<String>> {
     let mut loads = Loads::of(draft.image());
     let mut remaining = PARTITIONS_PER_REQUEST_MAX;
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| check_unowned(draft, &topic.name));
+        let result = result.and_then(|()| service_topics::check_partitions(draft.image(), &topic.name));
         let result = result.and_then(|()| read_only::check_partitions(draft.image(), &topic.name));
         let result = result.and_then(|()| expand_topic(draft, topic, &mut loads, &mut remaining, cx));
         result.map(|()| topic.name.clone()).map_err(|error| (topic.name.clone(), error))

@@ -13,7 +13,7 @@ use millrace_metadata::{
 use crate::placement::{Loads, PlacementError, new_partition};
 use crate::rollback::Rollback;
 use crate::validation::{distinct, invalid_request, limit_reached};
-use crate::{Cx, Defaults, Draft, configs};
+use crate::{Cx, Defaults, Draft, configs, service_topics};
 
 /// Creates each valid topic. A topic that is listed twice gets one result, an error.
 pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>) -> Vec<TopicResult<CreatedTopic>> {
@@ -25,15 +25,31 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| {
             if too_many {
-                Err(limit_reached(format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions.")))
+                Err(too_many_partitions())
             } else {
-                create_one(draft, topic, &mut loads, cx)
+                let topic = service_topics::complete(draft.image(), topic)?;
+                create_one(draft, &topic, &mut loads, cx)
             }
         });
         result.map_err(|error| (topic.name.clone(), error))
     });
 
     results.collect()
+}
+
+/// Creates a link's copy, which has its source's partitions and settings whatever its name.
+pub(crate) fn copy(draft: &mut Draft, topic: &NewTopic, cx: &mut Cx<'_>) -> Result<CreatedTopic, ApiError> {
+    let defaults = effective_defaults(draft.image(), cx.defaults);
+    if partition_count(topic, defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX {
+        return Err(too_many_partitions());
+    }
+
+    let cx = &mut Cx { defaults: &defaults, rng: &mut *cx.rng, ..*cx };
+    create_one(draft, topic, &mut Loads::of(draft.image()), cx)
+}
+
+fn too_many_partitions() -> ApiError {
+    limit_reached(format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions."))
 }
 
 /// The controller's defaults, overridden by the applied configuration. A dedicated controller does not restart when a

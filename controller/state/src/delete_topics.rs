@@ -5,9 +5,9 @@ use std::sync::Arc;
 use millrace_metadata::command::{DeletedTopic, TopicRef};
 use millrace_metadata::{ApiError, ErrorCode, Image, Record, TopicImage};
 
-use crate::Draft;
 use crate::links::Deletions;
 use crate::validation::{distinct, invalid_request};
+use crate::{Draft, service_topics};
 
 /// Deletes each valid topic. A topic that is listed twice, by name or id, gets one result, an error
 /// (`ControllerApis.deleteTopics`).
@@ -16,6 +16,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<De
     let mut promoted = Deletions::default();
     let results = distinct(requested, "topic", |topic| key(&before, topic)).into_iter().map(|(topic, unique)| {
         let found = unique.and_then(|()| resolve(&before, topic).ok_or_else(|| unknown(topic)));
+        let found = found.and_then(|found| service_topics::check_deletion(&before, found).map(|()| found));
         let found = found.and_then(|found| promoted.add(&before, found).map(|()| found));
         let found = found.map_err(|error| (topic.clone(), error))?;
         draft.push(Record::RemoveTopic { id: found.id });

@@ -32,6 +32,7 @@ mod read_only;
 mod reassignment;
 mod rollback;
 mod scram;
+mod service_topics;
 mod sessions;
 mod snapshot;
 #[cfg(test)]

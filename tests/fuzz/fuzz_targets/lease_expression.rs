@@ -6,8 +6,13 @@ mod seeds;
 use libfuzzer_sys::fuzz_target;
 
 fn seed_corpus() {
-    let texts =
-        ["attribute_exists(#n) AND NOT (a <= :v OR b <> :v)", "SET a = :v, #n = :v REMOVE b ADD c :v", "-01.50e+3"];
+    let texts = [
+        "attribute_exists(#n) AND NOT (a <= :v OR b <> :v)",
+        "SET a = :v, #n = :v REMOVE b ADD c :v",
+        "a.b[0] BETWEEN :v AND :v OR size(#n) IN (:v, :v) AND contains(a, :v)",
+        "SET a[1].b = if_not_exists(c, :v) + :v, d = list_append(d, :v) DELETE e :v",
+        "-01.50e+3",
+    ];
     seeds::write(texts.map(|text| text.as_bytes().to_vec()).to_vec());
 }
 

@@ -49,5 +49,37 @@ fn a_mapping_needs_the_rights_of_what_it_reads_and_writes() -> Result<()> {
         let plan = plan.set("authorizer.class.name", AUTHORIZER).set("super.users", "User:ANONYMOUS;IAM:admin");
         with_keys(plan, dir, json!([]))
     })?;
-    aws.python("test_lambda_cluster", "rights_")
+    aws.python("test_lambda_cluster", "rights_")?;
+
+    assert!(!aws.cluster.log_texts().contains("invalid card"));
+    Ok(())
+}
+
+#[test]
+fn slow_functions_leave_the_memory_to_others() -> Result<()> {
+    start(1, |plan, _| Ok(plan.set("aws.lambda.memory.bytes", "16777216")))?.python("test_lambda_failures", "slow_")
+}
+
+#[test]
+fn an_unclean_election_makes_no_reader_skip_records() -> Result<()> {
+    let mut aws = start(3, |plan, _| {
+        Ok(plan.set("aws.replication.factor", "2").set("aws.firehose.allowed.destinations", "127.0.0.1:4000"))
+    })?;
+    aws.python("test_positions", "election_")
+}
+
+#[test]
+fn a_planned_stop_keeps_the_order() -> Result<()> {
+    start(3, |plan, _| Ok(plan))?.python("test_positions", "stop_")
+}
+
+#[test]
+fn positions_follow_the_horizon_and_idle_shards() -> Result<()> {
+    start(1, |plan, _| Ok(plan))?.python("test_positions", "test_")
+}
+
+#[test]
+fn a_stream_waits_for_the_brokers_of_the_default_replication_factor() -> Result<()> {
+    let mut aws = start(2, |plan, _| Ok(plan.set("default.replication.factor", "3")))?;
+    aws.python("test_lambda_cluster", "too_few_")
 }

@@ -40,3 +40,9 @@ fn tables_survive_compaction_and_a_backup() -> Result<()> {
     aws.cluster.start_node(1)?;
     aws.python("test_lease_tables_cluster", "durable_after")
 }
+
+#[test]
+fn other_consumers_have_sort_keys_paths_and_functions() -> Result<()> {
+    Aws::start(1, |plan, _| Ok(plan.set("aws.volumes.encrypted", "true")))?
+        .python("test_lease_tables_expressions", "test_")
+}

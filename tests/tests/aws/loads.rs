@@ -40,6 +40,11 @@ mod full {
     const SMALL_FIREHOSE: &str = "aws.firehose.memory.bytes=16777216\naws.lambda.endpoint=http://127.0.0.1:4000";
 
     #[test]
+    fn records_that_grow() -> Result<()> {
+        load("records_that_grow")
+    }
+
+    #[test]
     fn connections_with_a_key() -> Result<()> {
         load("connections_with_a_key")
     }

@@ -22,7 +22,8 @@ fn ids_keep_their_schemas_and_are_not_given_again() -> Result<()> {
     let (_new, report) = bucket.restore(&plan, &[])?;
     let mut registry = RegistryPort::open(port)?;
     assert_eq!(registry.schema(id)?, r#""int""#);
-    assert_eq!(registry.register("orders-value", &json!("long"))?, id + 1);
+    // The lost cluster may have issued further ids after its last snapshot.
+    assert!(registry.register("orders-value", &json!("long"))? > id + 10_000);
     assert_eq!(report["topics"], json!(["orders"]));
     Ok(())
 }

@@ -75,6 +75,9 @@ fn the_registry_serves_copied_schemas_and_takes_new_ones_after_the_promotion() -
     assert!(refused.to_string().contains("a link copies it"), "{refused}");
 
     link.promote()?;
-    assert_eq!(RegistryPort::open(ports[1])?.register("users-value", &schema("User"))?, id + 1);
+    let on_source = RegistryPort::open(ports[0])?.register("items-value", &schema("Item"))?;
+    let first = RegistryPort::open(ports[1])?.register("users-value", &schema("User"))?;
+    assert!(first > on_source);
+    assert_eq!(RegistryPort::open(ports[1])?.register("shops-value", &schema("Shop"))?, first + 1);
     Ok(())
 }

@@ -80,7 +80,22 @@ fn each_format_has_its_compatibility_rules() -> Result<()> {
 
 #[test]
 fn ids_survive_a_copy_a_compaction_and_a_restart() -> Result<()> {
-    python(1, "test_topic", |spec| spec.set("log.cleaner.backoff.ms", "100"))
+    let python = virtual_environment("py-schema-registry", &source("requirements.txt"))?;
+    let (mut aws, _) = start(1, &python, |spec| spec.set("log.cleaner.backoff.ms", "100").set("num.partitions", "3"))?;
+    let serving = aws.cluster.spec(1).clone();
+    let url = format!("http://{}", serving.setting("schema.registry.listeners").unwrap_or_default());
+
+    for (prefix, spec) in [
+        ("test_", serving.clone()),
+        ("without_", serving.clone().set("schema.registry.listeners", "")),
+        ("again_", serving),
+    ] {
+        *aws.cluster.spec_mut(1)? = spec;
+        let mut command = aws.command(&python);
+        command.env("PYTHONPATH", source("")).env("REGISTRY_URLS", &url);
+        aws.run(command.arg(fixture::source("python/test_support.py")).args(["test_topic", prefix]))?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -200,6 +215,16 @@ fn json_and_records_convert_without_loss() -> Result<()> {
 #[test]
 fn the_console_manages_schemas_and_decodes_records() -> Result<()> {
     python(1, "test_console", identity)
+}
+
+#[test]
+fn an_open_registry_serves_other_machines_only_if_its_listener_is_named() -> Result<()> {
+    python_with(1, ["test_api", "named_"], |spec| spec.set("schema.registry.auth.listener.name", "PLAINTEXT"))
+}
+
+#[test]
+fn decoding_stays_within_its_budget() -> Result<()> {
+    python_with(1, ["test_console", "load_"], identity)
 }
 
 #[test]

@@ -1,9 +1,11 @@
 """The REST API. Codes and shapes are those of Confluent's API reference."""
 
+import base64
 import json
 import os
 import socket
 
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from test_registry_support import call, code, field, ok, record, register, request
 from test_support import metric
 
@@ -172,3 +174,40 @@ def test_schemas_at_the_nesting_limit_are_compared():
         register(f"deep-{kind}", schema("int"), kind)
         status, body = call("POST", f"/subjects/deep-{kind}/versions", request(schema("long"), kind))
         assert status == 200 or body["error_code"] == 42201, body
+
+
+def test_without_authentication_only_this_machine_is_served():
+    assert code("GET", "/subjects", headers={"X-Forwarded-For": "192.0.2.1"}) == 40301
+
+
+def named_listener_serves_everyone():
+    assert ok("GET", "/subjects", headers={"X-Forwarded-For": "192.0.2.1"}) == []
+
+
+def test_normalize_unifies_the_spellings_of_a_custom_option():
+    rules = """syntax = "proto3"; package shop; import "google/protobuf/descriptor.proto";
+        message Rules { int32 min = 1; int32 max = 2; } extend google.protobuf.FieldOptions { Rules rules = 5000; }"""
+    register("rules", rules, "PROTOBUF")
+    references = [{"name": "rules.proto", "subject": "rules", "version": 1}]
+    texts = [
+        f'syntax = "proto3"; package shop; import "rules.proto"; message M {{ string a = 1 [{options}]; }}'
+        for options in ["(shop.rules).min = 1, (rules).max = 2", "(rules) = {max: 2 min: 0x1}", "(rules).min = 2"]
+    ]
+    number = register("options", texts[0], "PROTOBUF", references=references)
+
+    # The descriptor of generated Python code has no JSON names.
+    file = FileDescriptorProto.FromString(
+        base64.b64decode(ok("GET", f"/schemas/ids/{number}?format=serialized")["schema"])
+    )
+    file.message_type[0].field[0].ClearField("json_name")
+    descriptor = base64.b64encode(file.SerializeToString()).decode()
+
+    lookup = "/subjects/options?normalize=true"
+    for text in (*texts[:2], descriptor):
+        assert ok("POST", lookup, request(text, "PROTOBUF", references=references))["id"] == number
+    assert code("POST", lookup, request(texts[2], "PROTOBUF", references=references)) == 40403
+
+
+def test_an_edition_is_refused_by_name():
+    _, body = call("POST", "/subjects/edition/versions", request('edition = "2023"; message M {}', "PROTOBUF"))
+    assert "editions are not supported" in body["message"], body

@@ -21,14 +21,18 @@ CLIENT = SchemaRegistryClient({"url": URLS[0]})
 SETTING = f"schema.registry.url={URLS[0]}"
 
 
+def run(*args, stdin=""):
+    return millrace("-X", SETTING, *args, stdin=stdin)
+
+
 def succeed(*args, stdin=""):
-    done = millrace("-X", SETTING, *args, stdin=stdin)
+    done = run(*args, stdin=stdin)
     assert (done.returncode, done.stderr) == (0, ""), done
     return done.stdout
 
 
 def fail(part, *args, stdin=""):
-    done = millrace("-X", SETTING, *args, stdin=stdin)
+    done = run(*args, stdin=stdin)
     assert done.returncode != 0 and part in done.stderr, done
     return done.stdout
 

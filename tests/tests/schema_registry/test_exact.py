@@ -21,7 +21,7 @@ from google.protobuf import (
     timestamp_pb2,
     wrappers_pb2,
 )
-from test_command import fail, succeed
+from test_command import fail, run, succeed
 from test_registry_support import create_topic, field, ok, produce, read, record, register
 
 DECIMAL = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
@@ -34,10 +34,13 @@ def topic(name, schema, *kind):
     return register(f"{name}-value", schema, *kind)
 
 
-def decoded(name, number, payloads):
+def decoded(name, number, payloads, warning=""):
     errors = produce(name, [{"value": b"\0" + number.to_bytes(4, "big") + payload} for payload in payloads])
     assert not any(errors), errors
-    return succeed("consume", name, "--decode").splitlines()
+
+    done = run("consume", name, "--decode")
+    assert done.returncode == 0 and warning in done.stderr and bool(warning) == bool(done.stderr), done
+    return done.stdout.splitlines()
 
 
 def encoded(name, lines):
@@ -92,6 +95,7 @@ def test_what_a_type_cannot_hold_is_refused_by_name():
         ({"type": "long", "logicalType": "local-timestamp-millis"}, '"2026-01-31T08:00:00+05:00"'),
         ({"type": "int", "logicalType": "time-millis"}, '"08:00:00+05:00"'),
         ({"type": "int", "logicalType": "time-millis"}, '"2026-01-31T08:00:00"'),
+        ({"type": "long", "logicalType": "timestamp-millis"}, '"2016-12-31T23:59:60Z"'),
         (DATE, '"2026-01-31T08:00:00"'),
         ({"type": "string", "logicalType": "uuid"}, '"not a uuid"'),
     ]
@@ -190,8 +194,6 @@ def test_a_message_index_selects_no_map_entry_and_hides_no_field():
     tags = "map<string, string> tags = 1;"
 
     whole = '{"who":"ann","note":"n","cents":1250}'
-    # An index that names another message is not overruled, because that one may have gained fields.
-    other = '{"carrier":"ann","@unknown":{"2":["bg=="],"3":[1250]}}'
 
     as_text, kind = message_topic("text", tags + nested)
     payload = kind.Paid(who="ann", note="n", cents=1250).SerializeToString()
@@ -201,9 +203,12 @@ def test_a_message_index_selects_no_map_entry_and_hides_no_field():
     file.message_type[0].nested_type.sort(key=lambda it: not it.options.map_entry)
     compiled = topic("compiled", base64.b64encode(file.SerializeToString()).decode(), "PROTOBUF")
 
-    for name, number, second in [("compiled", compiled, whole), ("text", as_text, other)]:
-        lines = decoded(name, number, [b"\x04\x00" + index + payload for index in (b"\x00", b"\x02")])
-        assert lines == [whole, second], lines
+    for name, number, warning in [("compiled", compiled, ""), ("text", as_text, "may also be text.M.Shipped")]:
+        lines = decoded(name, number, [b"\x04\x00" + index + payload for index in (b"\x00", b"\x02")], warning)
+        assert lines == [whole, whole], lines
+
+    create_topic("both")
+    assert decoded("both", as_text, [b"\x04\x00\x02\x0a\x03dhl"], "may also be text.M.Paid") == ['{"carrier":"dhl"}']
 
 
 def test_messages_inside_any_count_as_levels():
@@ -223,3 +228,73 @@ def test_the_last_field_counts_towards_the_size_limit():
 
     assert produce("large", [{"value": value}], **{"message.max.bytes": 4_000_000}) == [None]
     fail("bytes as JSON", "consume", "large", "--value-format", "schema")
+
+
+def test_protobuf_numbers_are_exact_or_refused_by_name():
+    fields = "int64 n = 1; float f = 2; double d = 3; map<string, M> m = 4; google.protobuf.Value v = 5;"
+    _, kind = message_topic("numbers", fields + "google.protobuf.Timestamp t = 6; google.protobuf.FloatValue w = 7;")
+
+    [stored] = encoded("numbers", ['{"n": 9007199254740993.0, "d": -0.0, "f": 0.1}\n\n'])
+    assert stored[1:] == kind(n=2**53 + 1, d=-0.0, f=0.1).SerializeToString()
+    for name, value in [
+        ("f", "1e-60"),
+        ("f", '"1e39"'),
+        ("d", "9007199254740993"),
+        ("n", "1.5"),
+        ("n", "true"),
+        ("m", '{"k": {"w": 16777217}}'),
+        ("v", "[9007199254740993]"),
+        ("t", '"2016-12-31T23:59:60Z"'),
+    ]:
+        refuses("numbers", f'{{"{name}": {value}}}', f"value: {name}: ")
+
+
+def test_concatenated_messages_merge_as_in_protobufs_library():
+    kinds = ["int32", "sint32", "sint64", "uint32", "fixed32", "fixed64", "sfixed32", "sfixed64"]
+    fields = "".join(f"{it} one_{it} = {n}; repeated {it} all_{it} = {n + 20};" for n, it in enumerate(kinds, 10))
+    number, kind = message_topic("merged", fields + "M inner = 1; oneof o { M a = 2; bool b = 3; } map<bool, M> m = 4;")
+    rng = random.Random(3)
+
+    def sample(depth):
+        name = rng.choice(kinds)
+        value = rng.randint(0 if name[0] in "uf" else -(2**31), 2**31 - 1)
+        members = {f"one_{name}": value, f"all_{name}": [value, 0]}
+        if depth:
+            inner = sample(depth - 1)
+            members |= rng.choice([{"inner": inner}, {"a": inner}, {"b": False}, {"m": {rng.random() < 0.5: inner}}])
+        return kind(**members)
+
+    payloads = [b"".join(sample(3).SerializeToString() for _ in range(6)) for _ in range(100)]
+    lines = decoded("merged", number, [b"\0" + it for it in payloads])
+    assert [json_format.Parse(line, kind()) for line in lines] == [kind.FromString(it) for it in payloads]
+
+
+def test_a_group_stays_behind_the_messages_before_it():
+    nested = "message A { optional string a = 1; } optional group G = 2 { optional string g = 1; }"
+    number = topic("groups", f'syntax = "proto2"; message O {{ {nested} }}', "PROTOBUF")
+
+    stored = ok("GET", f"/schemas/ids/{number}")["schema"]
+    assert stored.index("message A") < stored.index("group G")
+    payloads = [b"\x04\0\0\x0a\x01x", b"\0\x13\x0a\x01y\x14"]
+    assert decoded("groups", number, payloads) == ['{"a":"x"}', '{"g":{"g":"y"}}']
+
+
+def test_an_any_takes_its_type_from_another_subject_unless_subjects_disagree():
+    number, kind = message_topic("envelope", "google.protobuf.Any event = 1; google.protobuf.Value v = 2;")
+    register("events", 'syntax = "proto3"; package shop; message Paid { int32 cents = 1; }', "PROTOBUF")
+    event = {"type_url": "type.googleapis.com/shop.Paid", "value": b"\x08\x07"}
+
+    # KafkaJS's serializer writes no message index.
+    payload = kind(event=event, v={"number_value": math.nan}).SerializeToString()
+    expected = {"event": {"@type": event["type_url"], "cents": 7}, "v": {"@number": "NaN"}}
+    assert list(map(json.loads, decoded("envelope", number, [b"\0" + payload, payload]))) == [expected] * 2
+
+    register("a-stranger", 'syntax = "proto3"; package shop; message Paid { int32 refund = 1; }', "PROTOBUF")
+    assert json.loads(decoded("envelope", number, [])[0])["event"]["value"] == "CAc="
+
+
+def test_eight_bytes_with_a_known_id_are_not_silently_an_integer():
+    decoded("short", topic("short", record("Short", field("n"))), [b"\xe4\xe4\xe4"], "is not decoded")
+
+    create_topic("longs")
+    assert decoded("longs", 99_999, [bytes(3)]) == [str(99_999 << 24)]

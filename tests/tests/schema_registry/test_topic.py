@@ -2,7 +2,8 @@
 
 import json
 
-from test_registry_support import ADMIN, code, create_topic, ok, produce, read, record, register, request
+from confluent_kafka import Producer
+from test_registry_support import ADMIN, KAFKA, code, create_topic, ok, produce, read, record, register, request
 from test_support import control, millrace, wait_for
 
 
@@ -23,8 +24,24 @@ def restart():
     control("start", 1)
 
 
+def refuses(part, *arguments):
+    done = millrace(*arguments)
+    assert done.returncode != 0 and part in done.stderr, done
+
+
+def test_no_client_creates_an_unusable_topic():
+    wait_for(
+        "the registry", lambda: millrace("topic", "create", "_schemas", "--partitions", "3", "--dry-run").returncode
+    )
+    refuses("one partition", "topic", "create", "_schemas", "--partitions", "3")
+    refuses("must be compact", "topic", "create", "_schemas", "-c", "cleanup.policy=compact,delete")
+
+    Producer({**KAFKA, "allow.auto.create.topics": True}).list_topics("_schemas", timeout=30)
+    assert "_schemas" not in ADMIN.list_topics(timeout=30).topics
+
+
 def test_a_copied_topic_has_the_same_ids():
-    create_topic("_schemas", cleanup_policy="delete")
+    create_topic("_schemas")
     records = [
         schema("redpanda", 1, 30, key={"seq": 0, "node": 1}, deleted=False),
         entry({"keytype": "NOOP", "magic": 0}, None),
@@ -41,8 +58,6 @@ def test_a_copied_topic_has_the_same_ids():
     assert [ok("GET", f"/subjects/{it}/versions/latest")["id"] for it in ok("GET", "/subjects")] == [10, 20, 30]
     assert ok("GET", "/config")["compatibilityLevel"] == "FULL"
 
-    # Retention would delete what the registry writes.
-    assert code("POST", "/subjects/new/versions", request(record("New"))) == 50001
     settings = ["cleanup.policy=compact", "delete.retention.ms=1", "segment.ms=100", "min.cleanable.dirty.ratio=0"]
     altered = millrace("topic", "alter", "_schemas", *(word for it in settings for word in ("-c", it)))
     assert altered.returncode == 0, altered.stderr
@@ -69,12 +84,31 @@ def test_compaction_revives_nothing_and_frees_no_id():
     assert register("later", record("Later")) == 42
 
 
-def test_a_new_topic_is_a_new_registry():
-    ADMIN.delete_topics(["_schemas"])["_schemas"].result()
-    assert ok("GET", "/subjects") == []
+def test_the_topic_keeps_what_the_registry_needs():
+    refuses("schema.registry.listeners", "topic", "delete", "_schemas", "--yes")
+    refuses("one partition", "topic", "alter", "_schemas", "--partitions", "3", "--yes")
+    refuses("must be compact", "topic", "alter", "_schemas", "-c", "cleanup.policy=delete", "--yes")
+    refuses("must be compact", "config", "unset", "topic", "_schemas", "cleanup.policy", "--yes")
 
 
-def test_the_manuals_migration_keeps_every_record():
+def test_a_second_migration_changes_no_id():
+    def is_compacted():
+        produce("_schemas", [entry({"keytype": "NOOP", "magic": 0}, None)], **{"linger.ms": 0})
+        return not any(b"Other" in (it.value() or b"") for it in read("_schemas"))
+
+    other = json.dumps(record("Other"))
+    before = ok("GET", "/schemas")
+    produce("_schemas", [schema(*it, schema=other) for it in [("later", 1, 42), ("confluent", 1, 30), ("x", 1, 10)]])
+    wait_for("the compaction", is_compacted)
+    restart()
+
+    assert [(it["id"], it["schema"]) for it in ok("GET", "/schemas")] == [(it["id"], it["schema"]) for it in before]
+
+
+def without_a_registry_the_topic_is_ordinary():
+    restart()
+    wait_for("the deletion", lambda: millrace("topic", "delete", "_schemas", "--yes").returncode == 0)
+
     create_topic("old", cleanup_policy="compact")
     removed = schema("b", 1, 8, deleted=False)
     assert not any(produce("old", [schema("a", 1, 7, deleted=False), removed, {**removed, "value": None}]))
@@ -82,6 +116,14 @@ def test_the_manuals_migration_keeps_every_record():
     assert millrace("topic", "create", "_schemas", "--partitions", "1", "-c", "cleanup.policy=compact").returncode == 0
     exported = millrace("consume", "old", "--format", "json").stdout
     assert millrace("produce", "_schemas", "--format", "json", stdin=exported).returncode == 0
+    assert millrace("topic", "alter", "_schemas", "-c", "cleanup.policy=delete", "--yes").returncode == 0
 
+
+def again_the_registry_has_the_migrated_records_and_issues_no_id_twice():
+    restart()
     assert [(it["subject"], it["id"]) for it in ok("GET", "/schemas?deleted=true")] == [("a", 7)]
-    assert register("c", record("C")) == 9
+
+    # Retention would delete what the registry writes.
+    assert code("POST", "/subjects/c/versions", request(record("C"))) == 50001
+    assert millrace("topic", "alter", "_schemas", "-c", "cleanup.policy=compact", "--yes").returncode == 0
+    assert register("c", record("C")) == 43

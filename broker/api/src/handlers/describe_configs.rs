@@ -7,7 +7,7 @@ use millrace_config::describe;
 use millrace_config::describe::{ConfigSource, Entry, Synonym};
 use millrace_core::Broker;
 use millrace_link::origins;
-use millrace_metadata::document::OPEN_SHARDS_CONFIG;
+use millrace_metadata::document::{OPEN_SHARDS_CONFIG, TopicOwner};
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::Operation;
@@ -110,7 +110,9 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
                 read_only: true,
                 ..plain(OPEN_SHARDS_CONFIG, &owner.open_shards(), ConfigSource::Default)
             });
-            Ok(describe::topic(config, &overrides).into_iter().chain(shards).chain(hash_keys(cx, resource)).collect())
+            let of_stream =
+                shards.into_iter().chain(hash_keys(cx, resource)).chain(owner.and_then(|it| closed_partitions(it)));
+            Ok(describe::topic(config, &overrides).into_iter().chain(of_stream).collect())
         }
         ResourceKind::Broker if name.is_empty() => Ok(describe::cluster(config)),
         ResourceKind::Broker => {
@@ -190,6 +192,15 @@ pub fn refuse(request: &DescribeConfigsRequest, _version: i16, error: ErrorCode)
         response.results.push(result);
     }
     response
+}
+
+/// Only a stream whose shards were merged has it. Java's admin client cannot ask for a config by name.
+fn closed_partitions(owner: &TopicOwner) -> Option<Entry> {
+    let closed = owner.shards.iter().enumerate().filter(|(_, shard)| shard.id.is_none());
+    let listed = closed.map(|(partition, _)| partition.to_string()).collect::<Vec<_>>().join(",");
+
+    (!listed.is_empty())
+        .then(|| Entry { read_only: true, ..plain("kinesis.closed.partitions", &listed, ConfigSource::Default) })
 }
 
 #[cfg(test)]

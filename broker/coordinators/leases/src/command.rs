@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::expression::{Condition, Update};
+use crate::expression::{Condition, Edit, Update};
 use crate::item::{EncodedItem, Item};
-use crate::limits::{MAX_ITEM_BYTES, MAX_KEY_BYTES, MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES};
+use crate::limits::{
+    MAX_DEPTH, MAX_ITEM_BYTES, MAX_KEY_BYTES, MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES,
+};
 use crate::number::NumberError;
+use crate::path::Path;
 
 /// A table without its items. The names of the fields are a stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +24,12 @@ pub struct Definition {
     pub index: Option<Index>,
     /// What only the front end reads.
     pub details: String,
+    /// The name of the sort key, which is a string. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sort_key: Option<String>,
+    /// The principal whom the table is charged to. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 /// A sparse index of the keys by another string attribute.
@@ -78,6 +87,21 @@ impl Command {
         }
     }
 
+    /// Whether the command needs `millrace.version` 22.
+    pub fn has_paths_or_sort_keys(&self) -> bool {
+        match self {
+            Command::CreateTable { definition, .. } => definition.sort_key.is_some(),
+            Command::Write { writes, .. } => {
+                writes.iter().any(|write| write.condition.has_paths() || matches!(write.action, Action::Edit(_)))
+            }
+            Command::Read { selection, .. } => matches!(selection, Selection::Range { .. }),
+            Command::DescribeTable { .. }
+            | Command::AlterTable { .. }
+            | Command::DeleteTable { .. }
+            | Command::ListTables => false,
+        }
+    }
+
     /// Whether the command can be repeated after an unknown outcome.
     pub fn is_repeatable(&self) -> bool {
         match self {
@@ -107,6 +131,11 @@ pub enum Selection {
         value: String,
         is_reversed: bool,
     },
+    /// A condition on each of the two keys, by their names. That on the partition key must be an equality.
+    Range {
+        conditions: BTreeMap<String, Condition>,
+        is_reversed: bool,
+    },
 }
 
 /// One of `total` parts of a table.
@@ -134,6 +163,30 @@ pub enum Action {
     Amend(BTreeMap<String, Update>),
     Delete,
     Check,
+    /// As `Update`. The paths are sorted, and none starts with another.
+    Edit(Vec<(Path, Edit)>),
+}
+
+impl Action {
+    /// In the form that every level knows, if there is one.
+    pub fn edit(edits: Vec<(Path, Edit)>) -> Action {
+        let updates = edits.iter().map(|(path, edit)| match edit {
+            Edit::Update(update) if path.steps.is_empty() => Some((path.attribute.clone(), update.clone())),
+            _ => None,
+        });
+        updates.collect::<Option<_>>().map_or(Action::Edit(edits), Action::Update)
+    }
+
+    /// `None` unless it is an update.
+    pub fn edits(&self) -> Option<Vec<(Path, Edit)>> {
+        match self {
+            Action::Edit(edits) => Some(edits.clone()),
+            Action::Update(updates) | Action::Amend(updates) => {
+                Some(updates.iter().map(|(name, it)| (Path::top(name.clone()), Edit::Update(it.clone()))).collect())
+            }
+            Action::Put | Action::Delete | Action::Check => None,
+        }
+    }
 }
 
 /// Identifies a transaction that a client may repeat.
@@ -206,16 +259,24 @@ pub enum Refusal {
     RepeatedItem,
     #[error("The ClientRequestToken was used for another transaction in the last 10 minutes")]
     TokenMismatch,
-    #[error("More than {MAX_TOKENS} transactions were applied in the last 10 minutes; retry later")]
+    #[error("The table's creator has used their share of {MAX_TOKENS} transactions in 10 minutes; retry later")]
     TooManyTokens,
     #[error("Item size has exceeded the maximum allowed size of {MAX_ITEM_BYTES} bytes")]
     ItemTooLarge,
     #[error("The written items exceed {0} bytes, the max.message.bytes of __lease_tables; write fewer at once")]
     BatchTooLarge(usize),
-    #[error("There can be at most {MAX_TABLES} lease tables; delete some")]
+    #[error("This user has their share of the cluster's {MAX_TABLES} lease tables; delete some")]
     TooManyTables,
     #[error("The items of table {0} would exceed {MAX_TABLE_BYTES} bytes; delete some")]
     TableFull(String),
-    #[error("The items of all lease tables would exceed {MAX_TOTAL_BYTES} bytes; delete some")]
+    #[error("The table's creator has their share of {MAX_TOTAL_BYTES} bytes for all lease tables; delete some items")]
     StorageFull,
+    #[error("The document path provided in the update expression is invalid for update")]
+    InvalidPath,
+    #[error("The provided expression refers to an attribute that does not exist in the item")]
+    MissingOperand,
+    #[error("An operand in the update expression has an incorrect data type")]
+    OperandType,
+    #[error("Nesting Levels have exceeded supported limits: {MAX_DEPTH}")]
+    TooDeep,
 }

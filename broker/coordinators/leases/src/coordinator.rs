@@ -27,6 +27,8 @@ struct Inner {
 pub struct TableItems {
     pub name: String,
     pub items: Vec<EncodedItem>,
+    /// Whether the table cannot take another item.
+    pub is_full: bool,
 }
 
 impl LeaseCoordinator {
@@ -82,7 +84,11 @@ impl LeaseCoordinator {
         self.partition()?.run(|state, _, _| {
             let wanted = state.tables.iter().filter(|(name, table)| is_wanted(name, &table.definition.key));
             wanted
-                .map(|(name, table)| TableItems { name: name.clone(), items: table.items.values().cloned().collect() })
+                .map(|(name, table)| TableItems {
+                    name: name.clone(),
+                    items: table.items.values().cloned().collect(),
+                    is_full: state.is_full(table),
+                })
                 .collect()
         })
     }

@@ -38,6 +38,41 @@ impl Value {
         if let Value::Text(text) = self { Some(text) } else { None }
     }
 
+    pub(crate) fn type_name(&self) -> &'static str {
+        match self {
+            Value::Text(_) => "S",
+            Value::Number(_) => "N",
+            Value::Binary(_) => "B",
+            Value::Bool(_) => "BOOL",
+            Value::Null => "NULL",
+            Value::TextSet(_) => "SS",
+            Value::List(_) => "L",
+            Value::Map(_) => "M",
+        }
+    }
+
+    /// The result of `size()`.
+    pub(crate) fn size(&self) -> Option<usize> {
+        match self {
+            Value::Text(text) => Some(text.encode_utf16().count()),
+            Value::Binary(bytes) => Some(bytes.len()),
+            Value::TextSet(set) => Some(set.len()),
+            Value::List(list) => Some(list.len()),
+            Value::Map(map) => Some(map.len()),
+            Value::Number(_) | Value::Bool(_) | Value::Null => None,
+        }
+    }
+
+    /// 1 for a value without members.
+    pub(crate) fn depth(&self) -> usize {
+        let deepest = match self {
+            Value::List(list) => list.iter().map(Value::depth).max(),
+            Value::Map(map) => map.values().map(Value::depth).max(),
+            _ => None,
+        };
+        1 + deepest.unwrap_or(0)
+    }
+
     /// The size by DynamoDB's rules.
     pub fn bytes(&self) -> usize {
         match self {

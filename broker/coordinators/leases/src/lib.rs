@@ -4,10 +4,12 @@
 pub mod codec;
 mod command;
 mod coordinator;
+mod edits;
 mod expression;
 mod item;
 pub mod limits;
 mod number;
+mod path;
 mod records;
 mod state;
 mod table;
@@ -20,7 +22,8 @@ pub use command::{
     Token, Write,
 };
 pub use coordinator::{LeaseCoordinator, PARTITION, TableItems};
-pub use expression::{Comparator, Condition, Update};
+pub use expression::{Comparator, Condition, Edit, Operand, Term, Test, Update};
 pub use item::{EncodedItem, Item, Value, item_bytes};
 pub use number::{Number, NumberError};
+pub use path::{Path, Projection, Step};
 pub use state::Settings;

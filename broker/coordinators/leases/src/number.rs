@@ -61,6 +61,10 @@ impl Number {
         self.digits.checked_mul(10_i128.checked_pow(u32::try_from(self.exponent - exponent).ok()?)?)
     }
 
+    pub(crate) fn negated(self) -> Number {
+        Number { digits: -self.digits, ..self }
+    }
+
     pub fn checked_add(self, other: Number) -> Result<Number, NumberError> {
         let exponents = [self, other].into_iter().filter(|number| number.digits != 0).map(|number| number.exponent);
         let exponent = exponents.min().unwrap_or(0);

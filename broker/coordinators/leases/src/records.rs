@@ -34,11 +34,14 @@ pub enum Key<'a> {
     Barrier,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UsedToken {
     pub digest: u32,
     /// ms since 1970.
     pub at_ms: i64,
+    /// Of the first table of the transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 impl<'a> Key<'a> {

@@ -11,14 +11,16 @@ use millrace_metadata::ErrorCode;
 use crate::codec::{self, DecodeError};
 use crate::command::{Changed, Command, Definition, Outcome, Refusal, Token, Write};
 use crate::item::{EncodedItem, Item};
-use crate::limits::{MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES, TOKEN_LIFETIME_MS};
+use crate::limits::{
+    MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES, MIN_ITEM_WEIGHT, TOKEN_LIFETIME_MS, share,
+};
 use crate::records::{Key, RECORD_OVERHEAD, UsedToken};
 use crate::table::{Items, Table, weight};
 use crate::writes::{Prepared, prepare};
 
 const EXPIRATION_INTERVAL_MS: i64 = 60_000;
 /// Of a batch: its header, and the record of a token.
-const BATCH_RESERVE_BYTES: usize = 512;
+const BATCH_RESERVE_BYTES: usize = 1024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
@@ -46,7 +48,9 @@ impl State {
             Command::CreateTable { name, .. } if self.tables.contains_key(name) => {
                 Err(Refusal::TableExists(name.clone()))
             }
-            Command::CreateTable { .. } if self.tables.len() >= MAX_TABLES => Err(Refusal::TooManyTables),
+            Command::CreateTable { definition, .. } if !self.has_room_for_table(&definition.creator) => {
+                Err(Refusal::TooManyTables)
+            }
             Command::CreateTable { name, definition } => Ok(self.define(name, definition, Items::new(), out)),
             Command::DescribeTable { name } => Ok(Outcome::Table(self.table(name)?.describe())),
             Command::AlterTable { name, definition } => {
@@ -101,15 +105,18 @@ impl State {
         now_ms: i64,
         out: &mut Records,
     ) -> Result<Outcome, Refusal> {
+        let table = writes.first().and_then(|write| self.tables.get(&write.table));
+        let creator = table.and_then(|table| table.definition.creator.clone());
+
         match self.tokens.get(&token.text) {
             Some(used) if used.digest == token.digest => return Ok(Outcome::Written(Vec::new())),
             Some(_) => return Err(Refusal::TokenMismatch),
-            None if self.tokens.len() >= MAX_TOKENS => return Err(Refusal::TooManyTokens),
+            None if !self.has_room_for_token(&creator) => return Err(Refusal::TooManyTokens),
             None => {}
         }
 
         let outcome = self.write(writes, out)?;
-        let used = UsedToken { digest: token.digest, at_ms: now_ms };
+        let used = UsedToken { digest: token.digest, at_ms: now_ms, creator };
         Key::Token(&token.text).put(out, &used);
         self.tokens.insert(token.text.clone(), used);
         Ok(outcome)
@@ -136,7 +143,7 @@ impl State {
 
         for write in writes {
             let one = prepare(self.table(&write.table)?, write)?;
-            if !keys.insert((&write.table, one.key)) {
+            if !keys.insert((&write.table, one.key.clone())) {
                 return Err(Refusal::RepeatedItem);
             }
 
@@ -156,16 +163,45 @@ impl State {
     fn check_space(&self, prepared: &[Prepared<'_>]) -> Result<(), Refusal> {
         let mut growth: BTreeMap<&str, isize> = BTreeMap::new();
         for one in prepared {
-            let added = weight(one.key, one.new_item()).cast_signed() - weight(one.key, one.old_item()).cast_signed();
+            let added = weight(&one.key, one.new_item()).cast_signed() - weight(&one.key, one.old_item()).cast_signed();
             *growth.entry(&one.write.table).or_default() += added;
         }
 
+        let mut by_creator: BTreeMap<&Option<String>, isize> = BTreeMap::new();
         for (name, added) in &growth {
-            if exceeds(self.table(name)?.bytes, *added, MAX_TABLE_BYTES) {
+            let table = self.table(name)?;
+            if exceeds(table.bytes, *added, MAX_TABLE_BYTES) {
                 return Err(Refusal::TableFull((*name).to_owned()));
             }
+            *by_creator.entry(&table.definition.creator).or_default() += added;
         }
-        if exceeds(self.bytes, growth.values().sum(), MAX_TOTAL_BYTES) { Err(Refusal::StorageFull) } else { Ok(()) }
+
+        let fits = by_creator.into_iter().all(|(creator, added)| added <= 0 || self.has_room_for_bytes(creator, added));
+        if fits { Ok(()) } else { Err(Refusal::StorageFull) }
+    }
+
+    /// Whether the table cannot take another lease.
+    pub fn is_full(&self, table: &Table) -> bool {
+        let added = MIN_ITEM_WEIGHT.cast_signed();
+        exceeds(table.bytes, added, MAX_TABLE_BYTES) || !self.has_room_for_bytes(&table.definition.creator, added)
+    }
+
+    fn tables_of(&self, creator: &Option<String>) -> impl Iterator<Item = &Table> {
+        self.tables.values().filter(move |table| table.definition.creator == *creator)
+    }
+
+    fn has_room_for_bytes(&self, creator: &Option<String>, added: isize) -> bool {
+        has_room(MAX_TOTAL_BYTES, self.bytes, added, || self.tables_of(creator).map(|table| table.bytes).sum())
+    }
+
+    fn has_room_for_table(&self, creator: &Option<String>) -> bool {
+        has_room(MAX_TABLES, self.tables.len(), 1, || self.tables_of(creator).count())
+    }
+
+    fn has_room_for_token(&self, creator: &Option<String>) -> bool {
+        has_room(MAX_TOKENS, self.tokens.len(), 1, || {
+            self.tokens.values().filter(|used| used.creator == *creator).count()
+        })
     }
 
     fn apply(&mut self, one: &Prepared<'_>, out: &mut Records) -> Changed {
@@ -174,7 +210,7 @@ impl State {
             return changed;
         };
 
-        let key = Key::Item { table: table.definition.id, key: one.key };
+        let key = Key::Item { table: table.definition.id, key: &one.key };
         match &changed.new {
             Some(item) => key.put_encoded(out, &item.0),
             None => key.delete(out),
@@ -183,10 +219,20 @@ impl State {
         let absent = Item::new();
         let old = one.old.as_ref().map_or(&absent, |version| &version.decoded);
         self.bytes -= table.bytes;
-        table.replace(one.key, old, one.new.as_ref().map(|version| (version.encoded.clone(), &version.decoded)));
+        table.replace(&one.key, old, one.new.as_ref().map(|version| (version.encoded.clone(), &version.decoded)));
         self.bytes += table.bytes;
         changed
     }
+}
+
+/// Counts one user's part of `used` only if it can matter.
+fn has_room(limit: usize, used: usize, added: isize, own: impl FnOnce() -> usize) -> bool {
+    if !exceeds(used, added, share(limit, 0)) {
+        return true;
+    }
+
+    let own = own();
+    !exceeds(own, added, share(limit, used - own))
 }
 
 fn exceeds(bytes: usize, added: isize, limit: usize) -> bool {

@@ -6,11 +6,15 @@ use std::ops::Bound;
 use millrace_coordinator::java_string_hash;
 
 use crate::command::{Definition, Description, Page, Refusal, Segment, Selection};
+use crate::expression::{Comparator, Condition};
 use crate::item::{EncodedItem, Item, Value};
 use crate::limits::{MAX_KEY_BYTES, MIN_ITEM_WEIGHT, PAGE_BYTES};
 
 /// The memory of an item's places in the map and in the index.
 const ENTRY_BYTES: usize = 256;
+/// With a sort key, an item's key is the escaped partition key, this, and the sort key. It keeps the order of both.
+const SEPARATOR: &str = "\0\0";
+const ESCAPED_NUL: &str = "\0\x01";
 
 pub type Items = BTreeMap<String, EncodedItem>;
 
@@ -51,15 +55,18 @@ impl Table {
         }
     }
 
-    pub fn key_in<'a>(&self, item: &'a Item) -> Result<&'a str, Refusal> {
-        let name = &self.definition.key;
-        let key = item.get(name).and_then(Value::as_text).ok_or_else(|| Refusal::KeyMismatch(name.clone()))?;
-        if is_valid_key(key) { Ok(key) } else { Err(Refusal::InvalidKey(name.clone())) }
+    pub fn key_in(&self, item: &Item) -> Result<String, Refusal> {
+        let key = key_attribute(item, &self.definition.key)?;
+        match &self.definition.sort_key {
+            Some(name) => Ok(key_prefix(key) + key_attribute(item, name)?),
+            None => Ok(key.to_owned()),
+        }
     }
 
     /// As [`Table::key_in`], for an item that must have no other attribute.
-    pub fn only_key_in<'a>(&self, item: &'a Item) -> Result<&'a str, Refusal> {
-        if item.len() == 1 { self.key_in(item) } else { Err(Refusal::KeyMismatch(self.definition.key.clone())) }
+    pub fn only_key_in(&self, item: &Item) -> Result<String, Refusal> {
+        let count = 1 + usize::from(self.definition.sort_key.is_some());
+        if item.len() > count { Err(Refusal::KeyMismatch(self.definition.key.clone())) } else { self.key_in(item) }
     }
 
     fn indexed<'a>(&self, item: &'a Item) -> Option<&'a str> {
@@ -88,15 +95,30 @@ impl Table {
 
     pub fn read(&self, selection: &Selection, after: Option<&Item>, limit: usize) -> Result<Page, Refusal> {
         let after = after.map(|key| self.key_in(key)).transpose()?;
+        let after = after.as_deref();
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let key_name = &self.definition.key;
         let stored = |(key, item): (&String, &EncodedItem)| (self.key_item(key), item.clone());
 
         match selection {
-            Selection::Key(key) => Ok(page(self.items.get_key_value(self.only_key_in(key)?).map(stored), limit)),
+            Selection::Key(key) => Ok(page(self.items.get_key_value(&self.only_key_in(key)?).map(stored), limit)),
             Selection::Scan(segment) => {
                 let following = self.items.range::<str, _>((start, Bound::Unbounded));
                 Ok(page(following.filter(|(key, _)| is_in(*segment, key)).map(stored), limit))
+            }
+            Selection::Range { conditions, is_reversed } => {
+                let of_sort_key = self.definition.sort_key.as_ref().and_then(|name| conditions.get(name));
+                match conditions.get(key_name).zip(of_sort_key) {
+                    Some((Condition::Compare(_, Comparator::Equal, Value::Text(value)), condition)) => {
+                        Ok(self.range(value, condition, after, *is_reversed, limit))
+                    }
+                    _ => Err(Refusal::WrongQueryKey(key_name.clone())),
+                }
+            }
+            Selection::Query { index: None, attribute, value, is_reversed }
+                if attribute == key_name && self.definition.sort_key.is_some() =>
+            {
+                Ok(self.range(value, &Condition::ALWAYS, after, *is_reversed, limit))
             }
             Selection::Query { index: None, attribute, value, .. } if attribute == key_name => {
                 Ok(page(self.items.get_key_value(value).filter(|_| after.is_none()).map(stored), limit))
@@ -121,8 +143,31 @@ impl Table {
         }
     }
 
+    /// The items of one partition key whose keys meet the condition.
+    fn range(&self, value: &str, condition: &Condition, after: Option<&str>, is_reversed: bool, limit: usize) -> Page {
+        let prefix = key_prefix(value);
+        let end = value.replace('\0', ESCAPED_NUL) + ESCAPED_NUL;
+
+        let items = self
+            .items
+            .range(prefix..end)
+            .filter(|(key, _)| {
+                after.is_none_or(|after| if is_reversed { key.as_str() < after } else { key.as_str() > after })
+            })
+            .map(|(key, item)| (self.key_item(key), item.clone()))
+            .filter(|(key, _)| condition.holds(key));
+        if is_reversed { page(items.rev(), limit) } else { page(items, limit) }
+    }
+
     fn key_item(&self, key: &str) -> Item {
-        Item::from([(self.definition.key.clone(), Value::Text(key.to_owned()))])
+        let name = self.definition.key.clone();
+        match self.definition.sort_key.clone().zip(key.split_once(SEPARATOR)) {
+            Some((sort_name, (key, sort))) => Item::from([
+                (name, Value::Text(key.replace(ESCAPED_NUL, "\0"))),
+                (sort_name, Value::Text(sort.to_owned())),
+            ]),
+            None => Item::from([(name, Value::Text(key.to_owned()))]),
+        }
     }
 
     fn index_entry(&self, key: &str, attribute: &str, value: &str) -> (Item, EncodedItem) {
@@ -131,6 +176,15 @@ impl Table {
         let encoded = EncodedItem::new(&item);
         (item, encoded)
     }
+}
+
+fn key_attribute<'a>(item: &'a Item, name: &str) -> Result<&'a str, Refusal> {
+    let key = item.get(name).and_then(Value::as_text).ok_or_else(|| Refusal::KeyMismatch(name.to_owned()))?;
+    if is_valid_key(key) { Ok(key) } else { Err(Refusal::InvalidKey(name.to_owned())) }
+}
+
+fn key_prefix(partition_key: &str) -> String {
+    partition_key.replace('\0', ESCAPED_NUL) + SEPARATOR
 }
 
 fn is_in(segment: Segment, key: &str) -> bool {

@@ -142,6 +142,29 @@ fn a_token_applies_once_until_it_expires() {
 }
 
 #[test]
+fn one_user_leaves_bytes_tables_and_transactions_to_the_others() {
+    let mut state = empty();
+    let mut run = |command: Command| state.execute(&command, 0, &mut Records::default());
+    let create = |user: &str, id: u64| {
+        let definition = Definition { id, key: "k".into(), creator: Some(user.to_owned()), ..Default::default() };
+        Command::CreateTable { name: format!("{user}{id}"), definition }
+    };
+    let transact = |table: &str, text: String| Command::Write {
+        writes: vec![write(table, "k", Action::Check)],
+        token: Some(Token { text, digest: 0 }),
+    };
+    let large = || Value::Binary(vec![0; 399 << 10].into());
+
+    assert_eq!((0..).find(|id| run(create("a", *id)).is_err()), Some(1000));
+    assert_eq!((0..).find(|id: &u32| run(transact("a0", id.to_string())).is_err()), Some(10_000));
+    assert_eq!((0..1000).find_map(|id| run(set(&format!("a{id}"), "k", large())).err()), Some(Refusal::StorageFull));
+
+    run(create("b", 2000)).unwrap();
+    run(transact("b2000", "other".into())).unwrap();
+    run(set("b2000", "k", large())).unwrap();
+}
+
+#[test]
 fn full_tables_refuse_only_growth() {
     let large = || Value::Binary(vec![0; 399 << 10].into());
     let mut state = empty();
@@ -173,7 +196,8 @@ fn the_stored_format_is_stable() {
         Value::Map([("e".to_owned(), Value::List(Vec::new()))].into()),
     ];
     let index = Some(Index { name: "i".into(), attribute: "o".into() });
-    let definition = Definition { id: 1, version: 2, key: "k".into(), index, details: "d".into() };
+    let definition =
+        Definition { id: 1, version: 2, key: "k".into(), index, details: "d".into(), ..Default::default() };
     let action = Action::Update([("v".to_owned(), Update::Set(Value::List(values.into())))].into());
     let token = Some(Token { text: "x".into(), digest: 3 });
 

@@ -1,10 +1,8 @@
 //! Works out what a write would change, without changing it.
 
-use std::collections::BTreeMap;
-
 use crate::command::{Action, Refusal, Write};
-use crate::expression::Update;
-use crate::item::{EncodedItem, Item, Value, item_bytes};
+use crate::edits;
+use crate::item::{EncodedItem, Item, item_bytes};
 use crate::limits::{MAX_ENCODED_ITEM_BYTES, MAX_ITEM_BYTES};
 use crate::table::{Table, is_valid_key};
 
@@ -17,7 +15,7 @@ pub struct Version {
 
 pub struct Prepared<'a> {
     pub write: &'a Write,
-    pub key: &'a str,
+    pub key: String,
     pub old: Option<Version>,
     /// The same as `old` if the condition fails.
     pub new: Option<Version>,
@@ -36,7 +34,8 @@ impl Prepared<'_> {
 
 pub fn prepare<'a>(table: &Table, write: &'a Write) -> Result<Prepared<'a>, Refusal> {
     let key = if write.action == Action::Put { table.key_in(&write.item) } else { table.only_key_in(&write.item) }?;
-    let stored = table.items.get(key);
+    // A stored item decodes, because `checked` has encoded it and its batch has a checksum.
+    let stored = table.items.get(&key);
     let old = stored.map(|encoded| Version { encoded: encoded.clone(), decoded: encoded.decode().unwrap_or_default() });
     let old_item = old.as_ref().map(|version| &version.decoded);
 
@@ -46,34 +45,21 @@ pub fn prepare<'a>(table: &Table, write: &'a Write) -> Result<Prepared<'a>, Refu
         Action::Check => old.clone(),
         Action::Delete => None,
         Action::Put => Some(checked(table, write.item.clone())?),
-        Action::Update(updates) | Action::Amend(updates) if updates.contains_key(&table.definition.key) => {
-            return Err(Refusal::KeyUpdated(table.definition.key.clone()));
-        }
-        Action::Amend(_) if old.is_none() => None,
-        Action::Update(updates) | Action::Amend(updates) => {
-            Some(checked(table, updated(old_item.unwrap_or(&write.item).clone(), updates)?)?)
-        }
+        Action::Update(_) | Action::Amend(_) | Action::Edit(_) => updated(table, write, old_item)?,
     };
-
     Ok(Prepared { write, key, old, new, is_condition_met })
 }
 
-fn updated(mut item: Item, updates: &BTreeMap<String, Update>) -> Result<Item, Refusal> {
-    for (name, update) in updates {
-        let new = match (update, item.remove(name)) {
-            (Update::Remove, _) => continue,
-            (Update::Set(value), _) | (Update::Add(value @ (Value::Number(_) | Value::TextSet(_))), None) => {
-                value.clone()
-            }
-            (Update::Add(Value::Number(added)), Some(Value::Number(old))) => {
-                Value::Number(old.checked_add(*added).map_err(Refusal::Number)?)
-            }
-            (Update::Add(Value::TextSet(added)), Some(Value::TextSet(old))) => Value::TextSet(&old | added),
-            (Update::Add(_), _) => return Err(Refusal::TypeMismatch(name.clone())),
-        };
-        item.insert(name.clone(), new);
+fn updated(table: &Table, write: &Write, old: Option<&Item>) -> Result<Option<Version>, Refusal> {
+    let edits = write.action.edits().unwrap_or_default();
+    if let Some((path, _)) = edits.iter().find(|(path, _)| write.item.contains_key(&path.attribute)) {
+        return Err(Refusal::KeyUpdated(path.attribute.clone()));
     }
-    Ok(item)
+    if old.is_none() && matches!(write.action, Action::Amend(_)) {
+        return Ok(None);
+    }
+
+    checked(table, edits::apply(old.unwrap_or(&write.item), &edits)?).map(Some)
 }
 
 fn checked(table: &Table, item: Item) -> Result<Version, Refusal> {

@@ -3,6 +3,7 @@
 use millrace_metadata::command::{Command, NewTopic, Reply};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::names::{is_internal, validate_topic_name};
+use millrace_metadata::schemas_topic;
 
 use crate::Broker;
 
@@ -14,8 +15,8 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
     for name in names {
         if validate_topic_name(&name).is_err() {
             errors.push((name, ErrorCode::InvalidTopicException));
-        } else if is_internal(&name) {
-            // Coordinators create the internal topics, with their own configs.
+        } else if is_internal(&name) || schemas_topic::is_served(&broker.image(), &name) {
+            // Coordinators and the schema registry create their topics, with their own configs.
             errors.push((name, ErrorCode::UnknownTopicOrPartition));
         } else {
             topics.push(NewTopic::new(name, -1, -1));

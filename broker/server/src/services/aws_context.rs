@@ -34,7 +34,9 @@ impl AwsContext {
             return None;
         }
 
-        let cluster = Cluster::with_host(host, config.aws.replication_factor);
+        let expected_brokers = if config.is_only_controller() { 1 } else { config.topics.default_replication_factor };
+        let cluster = Cluster::with_host(host, config.aws.replication_factor)
+            .with_min_replicas(expected_brokers.unsigned_abs().into());
         let volumes = Volumes { is_encrypted: config.aws.volumes_encrypted };
         let access = Access {
             authentication: authentication(broker, &config, keys),

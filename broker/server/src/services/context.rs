@@ -5,9 +5,11 @@ use std::sync::Arc;
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::BrokerConfig;
 use millrace_core::Broker;
+use millrace_delivery::scheduler::{self, supervise_until};
 use millrace_net::Server;
 use millrace_registry::Registry;
 use millrace_registry::client::Client as RegistryClient;
+use millrace_tasks::restarting;
 use millrace_video::Video;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -40,6 +42,9 @@ pub struct Started {
 /// In the order of a shutdown. Dropping it aborts all tasks.
 #[derive(Default)]
 pub struct ServiceTasks {
+    pub handover: CancellationToken,
+    /// After `handover`, these complete their requests in flight and end. A function may still call this broker's ports.
+    pub deliveries: JoinSet<()>,
     pub stop: CancellationToken,
     /// After `stop`, these complete their requests in flight and end.
     pub listeners: JoinSet<()>,
@@ -47,4 +52,11 @@ pub struct ServiceTasks {
     pub background: JoinSet<()>,
     /// Aborted once the Kafka and HTTP ports have closed.
     pub for_broker_ports: JoinSet<()>,
+}
+
+impl ServiceTasks {
+    pub fn supervise(&mut self, name: &'static str, service: Arc<impl scheduler::Service>) {
+        let handover = self.handover.clone();
+        self.deliveries.spawn(restarting(name, service, move |service| supervise_until(service, handover.clone())));
+    }
 }

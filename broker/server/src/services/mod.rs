@@ -95,6 +95,9 @@ impl RunningServices {
 
     /// Completes the requests in flight on the services' own ports, and ends their background work.
     pub async fn close_ports(&mut self) {
+        self.tasks.handover.cancel();
+        while self.tasks.deliveries.join_next().await.is_some() {}
+
         self.tasks.stop.cancel();
         while self.tasks.listeners.join_next().await.is_some() {}
         self.tasks.background.shutdown().await;
@@ -152,6 +155,8 @@ mod tests {
     #[test]
     fn reserved_topics_are_protected() {
         for &topic in descriptions().flat_map(|service| service.reserved_topics) {
+            assert!(millrace_metadata::names::is_reserved(topic), "a stream may be named {topic}");
+
             // Copied records need their schemas.
             assert!(topic == SCHEMAS || millrace_link::is_never_copied(topic), "links copy {topic}");
 

@@ -103,6 +103,7 @@ fn remedy(error: &Error) -> &str {
             "It may have been deleted, the link is wrong, or you lack Describe on the group."
         }
         _ if is_missing(error) => "It may have been deleted, or the link is wrong.",
+        _ if error.remedy().contains("--timeout") => "Try again. The overview shows the cluster's health.",
         _ => error.remedy(),
     }
 }

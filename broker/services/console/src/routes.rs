@@ -63,6 +63,8 @@ routes! {
     GET "schemas" => schemas::list,
     GET "schema" => schemas::show,
     POST "register-schema" => schemas::register,
+    POST "set-compatibility" => schemas::set_level,
+    POST "delete-subject" => schemas::delete,
     GET "groups" => groups::list,
     GET "group" => groups::show [Describe Group, Describe Topic],
     GET "reset-offsets" => groups::preview_reset [Describe Group, Describe Topic],

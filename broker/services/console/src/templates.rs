@@ -47,6 +47,7 @@ fn environment() -> Environment<'static> {
     environment
         .add_filter("name", move |raw: Option<&str>| or_unknown(raw.filter(|it| !it.is_empty()).map(visible::name)));
     environment.add_filter("names", names);
+    environment.add_filter("sentence", sentence);
     environment.add_filter("verbatim", verbatim);
     environment.add_filter("encoded", encoded);
     environment.add_filter("with", with);
@@ -57,6 +58,11 @@ fn environment() -> Environment<'static> {
 /// Escapes only HTML, for record data and for the values of inputs.
 fn verbatim(text: Option<&str>) -> Value {
     Value::from_safe_string(HtmlEscape(text.unwrap_or_default()).to_string())
+}
+
+/// Ends a cause with a full stop, because its remedy follows on the same line.
+fn sentence(text: &str) -> String {
+    if text.ends_with(['.', '?', '!']) { text.to_owned() } else { format!("{text}.") }
 }
 
 /// The URL encoding of a value that a hidden field cannot carry as it is.

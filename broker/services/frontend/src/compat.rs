@@ -1,15 +1,17 @@
 //! The paths and signatures of earlier releases.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use millrace_client::pool::LocalBroker;
+use millrace_client::position::Position;
 use millrace_client::{CallError, Connection};
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use tokio::sync::watch;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ClusterError};
 use crate::host::Host;
 
 pub trait Node: Send + Sync {
@@ -70,5 +72,24 @@ impl Host for Adapter {
 
     fn topic_defaults(&self) -> BrokerDefaults {
         self.0.topic_defaults()
+    }
+}
+
+impl Cluster {
+    #[doc(hidden)]
+    pub async fn committed_offsets(&self, group: &str, topic: &str) -> Result<BTreeMap<i32, i64>, ClusterError> {
+        let positions = self.committed_positions(group, topic).await?;
+        Ok(positions.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
+    }
+
+    #[doc(hidden)]
+    pub async fn commit_offsets(
+        &self,
+        group: &str,
+        topic: &str,
+        offsets: BTreeMap<i32, i64>,
+    ) -> Result<(), ClusterError> {
+        let positions = offsets.into_iter().map(|(partition, offset)| (partition, Position { offset, epoch: None }));
+        self.commit_positions(group, topic, positions.collect()).await
     }
 }

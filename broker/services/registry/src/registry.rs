@@ -9,18 +9,20 @@ use millrace_frontend::cluster::Cluster;
 use millrace_http::Workers;
 use millrace_security::Authorizer;
 use millrace_security::audit::{self, Entry, Event, Outcome};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::api::{self, Handler, Request, Row};
 use crate::error::{Code, RegistryError, Result};
 use crate::rights::{Caller, Rights};
 use crate::state::State;
-use crate::store::{Decision, Follower, Snapshot, Writer};
+use crate::store::{Decision, Follower, Snapshot, Writer, issued_ids, presence};
 
 /// Requests that parse schemas or walk the state at a time. Each may hold some 100 MiB for the largest schema.
 const MAX_WORKERS: usize = 4;
 /// Without a leader for this long, a request is served from this broker's copy if that has what it asks for.
 const FRESHNESS_WAIT: Duration = Duration::from_secs(2);
+/// A link's copy of the topic cannot be written before its promotion.
+const REPAIR_BACKOFF: Duration = Duration::from_secs(5);
 
 pub struct Settings {
     pub cluster_id: String,
@@ -73,6 +75,23 @@ impl Registry {
     /// Keeps the copy current. Runs until it is dropped.
     pub async fn follow(self: Arc<Self>) {
         self.follower.run().await;
+    }
+
+    /// Protects the topic if this broker serves the registry. Otherwise the topic may belong to another registry.
+    pub async fn protect(self: Arc<Self>, is_serving: bool) {
+        tokio::join!(presence::announce(&self.follower.cluster, is_serving), async {
+            while is_serving && let Some(snapshot) = self.follower.with_conflicts().await {
+                self.repair(snapshot).await;
+            }
+        });
+    }
+
+    async fn repair(&self, snapshot: Arc<Snapshot>) {
+        let written = self.writer.write(repair_of(snapshot), |later| Box::pin(async { Ok(repair_of(later)) })).await;
+        if let Err(error) = written {
+            tracing::debug!(%error, "failed to overwrite a skipped record of _schemas");
+            sleep(REPAIR_BACKOFF).await;
+        }
     }
 
     /// `None` until the topic has been read.
@@ -146,18 +165,27 @@ impl Registry {
         let worker = self.workers.acquire(&request.rights.caller.principal.to_string().into()).await;
         let request = request.clone();
 
+        let image = self.follower.cluster.image();
+
         let work = tokio::task::spawn_blocking(move || {
             let _worker = worker;
             let state = &snapshot.state;
-            let (response, records) = match row.handler {
+            match row.handler {
                 Handler::Constant(read) | Handler::Immutable(read) | Handler::Reads(read) => {
-                    (read(&request, state)?, Vec::new())
+                    Ok(Decision { response: read(&request, state)?, records: Vec::new(), id_totals: None, snapshot })
                 }
-                Handler::Changes(change) => {
-                    change(&request, state).map(|it| (it.response, state.encode(&it.entries)))?
+                Handler::Changes(decide) => {
+                    let change = decide(&request, &state.with_id_floor(issued_ids::floor(&image, &snapshot)?))?;
+                    let id_totals =
+                        Some(state.id_totals(&change.entries)).filter(|after| *after != state.id_totals(&[]));
+                    Ok(Decision {
+                        response: change.response,
+                        records: state.encode(&change.entries),
+                        id_totals,
+                        snapshot,
+                    })
                 }
-            };
-            Ok(Decision { snapshot, records, response })
+            }
         });
         work.await
             .unwrap_or_else(|error| Err(RegistryError::new(Code::STORE_ERROR, format!("The request failed: {error}"))))
@@ -181,4 +209,9 @@ impl Registry {
         });
         result
     }
+}
+
+fn repair_of(snapshot: Arc<Snapshot>) -> Decision {
+    let records = snapshot.state.encode(&snapshot.state.resolve_conflict());
+    Decision { snapshot, records, id_totals: None, response: Vec::new() }
 }

@@ -16,8 +16,8 @@ const FIELD_BYTES: usize = 128;
 /// The fields of all added schemas, in their first order, each with a type that holds all its values.
 #[derive(Debug, Default)]
 pub struct Columns {
-    /// By id and the message indexes of Protobuf, whether the schema fitted.
-    seen: HashMap<(SchemaId, Vec<u8>), bool>,
+    /// By id and the message of Protobuf, whether the schema fitted.
+    seen: HashMap<(SchemaId, Vec<i32>), bool>,
     fields: IndexMap<String, Shape>,
 }
 
@@ -30,7 +30,7 @@ impl Columns {
     pub fn add(&mut self, decoder: &Decoder, field: Field<'_>) -> bool {
         let (Some(id), Ok(schema)) = (field.schema_id(), decoder.schema(field)) else { return false };
         let payload = field.payload();
-        let key = (id, schema.message_indexes(&payload).to_vec());
+        let key = (id, schema.message_path(&payload));
         if let Some(fitted) = self.seen.get(&key) {
             return *fitted;
         }

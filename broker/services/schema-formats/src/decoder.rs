@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 
 use crate::error::DataError;
 use crate::internal;
+use crate::limits::MAX_DECODED_BYTES;
+use crate::packed_types::{TypeCache, has_any};
 use crate::plain::{Format, hex, is_text};
 use crate::schema::Schema;
 use crate::shape::Purpose;
@@ -21,10 +23,16 @@ const MAX_GUESSES: usize = 20;
 /// The cache is emptied at this many ids, or at this much schema text.
 const MAX_CACHED_IDS: usize = 10_000;
 const MAX_CACHED_BYTES: usize = 8 << 20;
+/// In a broker, a record's JSON may have this many bytes, plus this many for each byte of the record.
+const FREE_JSON_BYTES: usize = 64 << 10;
+const MAX_EXPANSION: usize = 1000;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LookupError {
-    /// The id is unknown or not permitted, or its schema is invalid.
+    /// The registry has no such id.
+    #[error("{0}")]
+    NotFound(String),
+    /// The id is not permitted, or its schema is invalid.
     #[error("{0}")]
     Refused(String),
     /// A later attempt may succeed.
@@ -36,6 +44,11 @@ pub enum LookupError {
 pub trait SchemaSource: Send + Sync {
     /// With `subject`, the id may also be one of another context.
     fn fetch<'a>(&'a self, id: SchemaId, subject: &'a str) -> BoxFuture<'a, Result<Source, LookupError>>;
+
+    /// The Protobuf schemas that may define the message with this full name.
+    fn find_message<'a>(&'a self, _name: &'a str) -> BoxFuture<'a, Result<Vec<Source>, LookupError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// A key or value that is not null, with what else its record says about it.
@@ -90,7 +103,8 @@ pub struct Decoded {
     pub format: Format,
     /// For people, such as `Avro, id 7`.
     pub label: String,
-    /// Why [`Format::Auto`] could not use the schema that the bytes seem to name.
+    /// Why [`Format::Auto`] could not use the schema that the bytes seem to name. With [`Format::Schema`], why
+    /// the text may be wrong.
     pub problem: Option<String>,
 }
 
@@ -105,7 +119,9 @@ pub struct Decoder {
     /// Or why there is none.
     source: Result<Arc<dyn SchemaSource>, String>,
     cache: Mutex<Cache>,
+    packed_types: TypeCache,
     purpose: Purpose,
+    limits_expansion: bool,
 }
 
 #[derive(Default)]
@@ -119,6 +135,7 @@ struct Cache {
 
 struct Fetched {
     source: Source,
+    has_any: bool,
     parsed: OnceLock<Result<Arc<Schema>, String>>,
 }
 
@@ -131,12 +148,24 @@ impl Fetched {
 
 impl Decoder {
     pub fn new(source: Result<Arc<dyn SchemaSource>, String>) -> Decoder {
-        Decoder { source, cache: Mutex::default(), purpose: Purpose::Text }
+        Decoder {
+            source,
+            cache: Mutex::default(),
+            packed_types: TypeCache::default(),
+            purpose: Purpose::Text,
+            limits_expansion: false,
+        }
     }
 
-    /// For SQL and Parquet. The texts and numbers of a union share a column, and get no labels.
+    /// For SQL and Parquet. The texts and numbers of a union share a column, and only bytes get labels.
     pub fn for_columns(source: Arc<dyn SchemaSource>) -> Decoder {
         Decoder { purpose: Purpose::Columns, ..Decoder::new(Ok(source)) }
+    }
+
+    /// For a broker, whose work must be proportional to what a user has stored. Ten bytes can stand for millions of nulls.
+    #[must_use]
+    pub fn with_limited_expansion(self) -> Decoder {
+        Decoder { limits_expansion: true, ..self }
     }
 
     /// Fetches the field's schema, unless that is done or not needed. It may evict the schemas of other fields.
@@ -148,7 +177,27 @@ impl Decoder {
         let Some(id) = field.schema_id().filter(|_| matches!(format, Format::Auto | Format::Schema)) else {
             return Ok(());
         };
-        let is_guess = format == Format::Auto && field.may_be_integer();
+        self.load_schema(&**source, field, id, format == Format::Auto && field.may_be_integer()).await?;
+
+        while let Some(name) = self.missing_type(field, id) {
+            let sources = source.find_message(&name).await?;
+            self.packed_types.insert(name, sources);
+        }
+        Ok(())
+    }
+
+    fn missing_type(&self, field: Field<'_>, id: SchemaId) -> Option<String> {
+        self.cached(field.topic, id)?.ok().filter(|fetched| fetched.has_any)?;
+        self.packed_types.next_missing(field.bytes)
+    }
+
+    async fn load_schema(
+        &self,
+        source: &dyn SchemaSource,
+        field: Field<'_>,
+        id: SchemaId,
+        is_guess: bool,
+    ) -> Result<(), LookupError> {
         if self.cached(field.topic, id).is_some()
             || millrace_metadata::names::is_internal(field.topic)
             || (is_guess && self.cache.lock().guesses >= MAX_GUESSES)
@@ -159,8 +208,8 @@ impl Decoder {
         let fetched = source.fetch(id, &format!("{}-{}", field.topic, field.part.name())).await;
         let bytes = fetched.as_ref().map_or(0, Source::bytes);
         let schema = match fetched {
-            Ok(source) => Ok(Arc::new(Fetched { source, parsed: OnceLock::new() })),
-            Err(refused @ LookupError::Refused(_)) => Err(refused),
+            Ok(source) => Ok(Arc::new(Fetched { has_any: has_any(&source), source, parsed: OnceLock::new() })),
+            Err(refused @ (LookupError::NotFound(_) | LookupError::Refused(_))) => Err(refused),
             Err(unavailable) => return Err(unavailable),
         };
 
@@ -175,9 +224,11 @@ impl Decoder {
         Ok(())
     }
 
-    /// Whether the registry has been asked for the field's schema id.
+    /// Whether the registry has been asked for all that the field needs.
     pub fn is_loaded(&self, field: Field<'_>) -> bool {
-        field.schema_id().is_some_and(|id| self.cached(field.topic, id).is_some())
+        field
+            .schema_id()
+            .is_some_and(|id| self.cached(field.topic, id).is_some() && self.missing_type(field, id).is_none())
     }
 
     fn cached(&self, topic: &str, id: SchemaId) -> Option<Result<Arc<Fetched>, LookupError>> {
@@ -216,11 +267,16 @@ impl Decoder {
             _ => match self.with_schema(field) {
                 Ok(decoded) => Ok(decoded),
                 Err(error) => {
-                    let is_framed = field.schema_id().is_some() && !field.may_be_integer();
+                    let is_framed =
+                        field.schema_id().is_some_and(|id| !field.may_be_integer() || self.may_exist(field.topic, id));
                     Ok(Decoded { problem: is_framed.then_some(error.0), ..self.decode(field, guess(field.bytes))? })
                 }
             },
         }
+    }
+
+    fn may_exist(&self, topic: &str, id: SchemaId) -> bool {
+        self.cached(topic, id).is_some_and(|cached| !matches!(cached, Err(LookupError::NotFound(_))))
     }
 
     fn with_schema(&self, field: Field<'_>) -> Result<Decoded, DataError> {
@@ -230,8 +286,20 @@ impl Decoder {
 
         let schema = self.schema(field)?;
         let label = format!("{}, {}", schema.kind().label(), field.schema_id().map(describe).unwrap_or_default());
-        let text = schema.decode_for(&field.payload(), self.purpose).map_err(|error| error.within(&label))?;
-        Ok(Decoded { label, ..Decoded::plain(Format::Schema, text) })
+        let proportional = FREE_JSON_BYTES + MAX_EXPANSION * field.bytes.len();
+        let max_bytes = if self.limits_expansion { proportional.min(MAX_DECODED_BYTES) } else { MAX_DECODED_BYTES };
+
+        let decoded = schema.decode_for(&field.payload(), self.purpose, &|name| self.packed_types.get(name), max_bytes);
+        let (mut text, messages) = decoded.map_err(|error| error.within(&label))?;
+        let Some((shown, others)) = messages.split_first() else {
+            return Ok(Decoded { label, ..Decoded::plain(Format::Schema, text) });
+        };
+
+        if self.purpose == Purpose::Columns && text.starts_with("{\"") {
+            text.insert_str(1, &format!("\"@ambiguous\":{},", serde_json::Value::from(messages.clone())));
+        }
+        let problem = format!("it is shown as {shown}, but may also be {}", others.join(" or "));
+        Ok(Decoded { label, problem: Some(problem), ..Decoded::plain(Format::Schema, text) })
     }
 }
 

@@ -44,6 +44,11 @@ impl Encoder {
         Ok(Encoder { prefix: SchemaId::Number(id).to_bytes(), target })
     }
 
+    /// Whether an empty text is a value. Otherwise a blank line of input is no record.
+    pub fn takes_blank_text(&self) -> bool {
+        matches!(self.target, Target::Plain(Format::Auto | Format::Schema | Format::Text | Format::Hex))
+    }
+
     /// # Errors
     /// The text does not fit the format or the schema.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, DataError> {
@@ -52,7 +57,9 @@ impl Encoder {
         match &self.target {
             Target::Plain(format) => return format.encode(text).unwrap_or_else(|| Ok(text.into())),
             Target::Avro(schema) => schema.encode(&Json::parse(text).map_err(DataError::new)?, &mut out)?,
-            Target::Protobuf(message) => ProtobufSchema::encode(message, text, &mut out)?,
+            Target::Protobuf(message) => {
+                ProtobufSchema::encode(message, Json::parse(text).map_err(DataError::new)?, &mut out)?
+            }
             Target::Json(validator) => {
                 validator.check(text)?;
                 out.extend(text.trim_ascii().bytes());

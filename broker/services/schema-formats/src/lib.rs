@@ -11,6 +11,8 @@ mod internal;
 pub mod json;
 mod json_schema;
 pub mod limits;
+mod numbers;
+mod packed_types;
 mod plain;
 mod protobuf;
 mod schema;

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use crate::error::{DataError, excerpt};
+use crate::numbers::holds;
 
 const HEX_BYTES_PER_LINE: usize = 16;
 
@@ -79,8 +80,12 @@ impl Format {
             Format::Int16 => trimmed.parse().ok().map(|it| i16::to_be_bytes(it).to_vec()),
             Format::Int32 => trimmed.parse().ok().map(|it| i32::to_be_bytes(it).to_vec()),
             Format::Int64 => trimmed.parse().ok().map(|it| i64::to_be_bytes(it).to_vec()),
-            Format::Float => trimmed.parse().ok().map(|it| f32::to_be_bytes(it).to_vec()),
-            Format::Double => trimmed.parse().ok().map(|it| f64::to_be_bytes(it).to_vec()),
+            Format::Float => {
+                trimmed.parse().ok().filter(|it| holds(trimmed, *it)).map(|it| f32::to_be_bytes(it).to_vec())
+            }
+            Format::Double => {
+                trimmed.parse().ok().filter(|it| holds(trimmed, *it)).map(|it| f64::to_be_bytes(it).to_vec())
+            }
             Format::Uuid => uuid::Uuid::parse_str(trimmed).ok().map(|it| it.as_bytes().to_vec()),
             Format::Auto | Format::Schema | Format::Text => return None,
         };

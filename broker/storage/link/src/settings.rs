@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use millrace_metadata::config::{parse_bool, validate_topic};
-use millrace_metadata::document::{FIREHOSE_TOPIC_PREFIX, VIDEO_TOPIC_PREFIX};
-use millrace_metadata::names::{SUBJECT_PREFIX, is_internal};
+use millrace_metadata::names::{SCHEMAS, is_reserved};
 use regex::RegexSet;
 
 use crate::error::LinkError;
@@ -70,22 +69,15 @@ const COPIED_CONFIGS: [&str; 21] = [
     "segment.ms",
 ];
 
-/// Topics that have a meaning only in the cluster that created them.
-const SERVICE_PREFIXES: [&str; 6] = [
-    "__amazon_msk_",
-    "__remote_log_metadata",
-    "__millrace_",
-    FIREHOSE_TOPIC_PREFIX,
-    VIDEO_TOPIC_PREFIX,
-    SUBJECT_PREFIX,
-];
+/// Like the reserved names, these have a meaning only in the cluster that created them.
+const LOCAL_PREFIXES: [&str; 3] = ["__amazon_msk_", "__remote_log_metadata", "__millrace_"];
 
 const DEFAULT_INTERVAL_SECONDS: u64 = 5;
 const MAX_SETTINGS_BYTES: usize = 256 << 10;
 
 /// Whether every link leaves the topic out, whatever its settings select.
 pub fn is_never_copied(topic: &str) -> bool {
-    is_internal(topic) || SERVICE_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
+    (is_reserved(topic) && topic != SCHEMAS) || LOCAL_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
 }
 
 pub(crate) fn needs_documents(setting: &str) -> bool {

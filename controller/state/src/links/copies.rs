@@ -73,21 +73,19 @@ pub(super) fn add(
         return Err(invalid_request(format!("{} is internal, and cannot be a copy.", topic.name)));
     }
 
-    for created in create_topics::topics(draft, std::slice::from_ref(topic), cx) {
-        let created = created.map_err(|(_, error)| error)?;
-        let copy = TopicCopy {
-            link: link.id,
-            source_id,
-            state: CopyState::Copying,
-            version: 0,
-            since_ms: cx.wall_ms,
-            reason: None,
-            caught_up_ms: cx.wall_ms,
-            tombstone_retention_ms,
-            promoted_ends: Vec::new(),
-        };
-        store(draft, created.id, copy);
-    }
+    let created = create_topics::copy(draft, topic, cx)?;
+    let copy = TopicCopy {
+        link: link.id,
+        source_id,
+        state: CopyState::Copying,
+        version: 0,
+        since_ms: cx.wall_ms,
+        reason: None,
+        caught_up_ms: cx.wall_ms,
+        tombstone_retention_ms,
+        promoted_ends: Vec::new(),
+    };
+    store(draft, created.id, copy);
     Ok(())
 }
 

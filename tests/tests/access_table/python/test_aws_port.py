@@ -265,6 +265,7 @@ def hls_rows(table, name):
     playlist = session_row(table, "GetHLSMediaPlaylist", master)
     session_row(table, "GetMP4InitFragment", playlist)
     session_row(table, "GetMP4MediaFragment", playlist)
+    session_row(table, "GetTSFragment", playlist.replace("getMP4MediaFragment.mp4", "getTSFragment.ts"))
 
 
 def session_row(table, operation, links):

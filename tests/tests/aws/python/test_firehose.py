@@ -398,3 +398,10 @@ def access_to_the_source_is_required():
     for method, operation in nobody.meta.method_to_api_mapping.items():
         with fails("AccessDeniedException", f"firehose:{operation}"):
             getattr(nobody, method)(**arguments.get(operation, named))
+
+
+def test_a_record_that_is_not_gzip_has_its_own_error_prefix():
+    create("plain", **processors(Decompression={"CompressionFormat": "GZIP"}))
+    put("plain", [b"text"])
+    settle("plain", 0, 1)
+    assert list(errors(objects("plain", "decompression-failed/"))) == [b"text"]

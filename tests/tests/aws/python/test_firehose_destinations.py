@@ -168,6 +168,18 @@ def test_splunk_fails_only_the_refused_events():
     assert list(errors(objects("hec", "splunk-failed/"))) == bad
 
 
+def test_splunk_gets_the_events_again_after_an_unreadable_acknowledgment_id():
+    ids = [0, -1, "seven"]
+    routes["/odd/services/collector/raw"] = lambda _: (200, {"code": 0, "ackId": ids.pop()})
+    routes["/odd/services/collector/ack"] = lambda _: (200, {"acks": {"0": True}})
+    create(
+        "odd", "Splunk", BufferingHints=AT_ONCE, HECEndpoint=f"{STAND_IN}/odd", HECEndpointType="Raw", HECToken=SECRET
+    )
+    put("odd", [b"a\n"])
+    settle("odd", 1)
+    assert not ids
+
+
 def test_splunk_polls_reach_the_indexer_of_the_events():
     def acknowledge(request):
         return 200, {"acks": {"0": request.headers["cookie"] == "AWSELB=indexer-2; other=1"}}
@@ -206,6 +218,25 @@ def test_opensearch_gets_only_the_throttled_documents_again():
     }
     month = datetime.fromtimestamp(failed[injected]["arrivalTimestamp"] / 1000, UTC)
     assert requests[0][0][0]["create"]["_index"] == f"logs-{month:%Y-%m}"
+
+
+def test_a_request_that_is_too_large_for_opensearch_is_split():
+    def bulk(request):
+        if len(request.body) > 100_000:
+            return 413, b""
+        documents = request.body.splitlines()[1::2]
+        stored.extend(json.loads(document)["n"] for document in documents)
+        return 200, {"items": [{"create": {"status": 201}}] * len(documents)}
+
+    stored = []
+    routes["/domain/_bulk"] = bulk
+    domain = "arn:aws:es:eu-west-1:000000000000:domain/logs"
+    create("halves", "Amazonopensearchservice", RoleARN=ROLE, DomainARN=domain, IndexName="i", BufferingHints=AT_ONCE)
+    put("halves", [{"n": n, "pad": "x" * (200_000 if n == 7 else 2000)} for n in range(400)])
+
+    settle("halves", 399, 1)
+    assert stored == [n for n in range(400) if n != 7]
+    assert [error["errorCode"] for error in errors(objects("halves")).values()] == ["OS.RequestTooLarge"]
 
 
 statements = []

@@ -180,3 +180,15 @@ def test_an_update_keeps_the_members_that_it_omits():
     mappings = {"ColumnToJsonKeyMappings": {"c": "d"}}
     assert deserializer(OpenXJsonSerDe=mappings) == {"OpenXJsonSerDe": openx | mappings}
     assert deserializer(HiveJsonSerDe={}) == {"HiveJsonSerDe": {}}
+
+
+def test_column_names_are_text():
+    names = ["dc:title", "mass (kg)", "a,b", "x<y>", "back`tick"]
+    columns = [{"Name": name, "Type": "int"} for name in names] + [{"Name": "s", "Type": "struct<`a:b`:int,c (d):int>"}]
+    routes["/glue"] = lambda _: (200, {"Table": {"StorageDescriptor": {"Columns": columns}}})
+    record = dict.fromkeys(names, 1) | {"s": {"a:b": 2, "c (d)": 3}}
+
+    create("names", **converting(DatabaseName="shop", TableName="names"))
+    put("names", [record])
+    settle("names", 1)
+    assert parquet_file("names").read().to_pylist() == [record]

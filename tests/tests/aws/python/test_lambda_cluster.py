@@ -194,3 +194,24 @@ def rights_of_the_caller_decide_what_a_mapping_reads_and_writes():
     admin.put_record(StreamName="secret", PartitionKey="k", Data=b"4111")
     wait_for("the problem", lambda: "invalid card 4111" in result(user("admin")))
     assert result(writer) == "PROBLEM: Lambda.FunctionError: Function call failed"
+
+    def details(caller):
+        return firehose.describe("leaky", user(caller, "firehose")).get("FailureDescription", {}).get("Details", "")
+
+    transform = firehose.processors(Lambda=firehose.function("open", BufferIntervalInSeconds="0", NumberOfRetries="0"))
+    destination = {"ExtendedS3DestinationConfiguration": firehose.s3("leaky", **transform)}
+    source = firehose.stream_source("secret")
+    user("admin", "firehose").create_delivery_stream(DeliveryStreamName="leaky", **destination, **source)
+    allow("describe", "topic", "__firehose.leaky")
+    admin.put_record(StreamName="secret", PartitionKey="k", Data=b"4111")
+    wait_for("the failure", lambda: "invalid card 4111" in details("admin"))
+    wait_for("its code", lambda: "Lambda.FunctionError" in details("writer"))
+    assert "invalid card" not in details("writer")
+
+
+def too_few_brokers_create_no_stream():
+    with fails("InternalFailureException", "3"):
+        stream("early")
+    with fails("InternalFailureException", "3"):
+        firehose.create("early")
+    assert output("topic", "list", "-o", "name").split() == []

@@ -46,6 +46,7 @@ def test_an_emulator_reports_a_failure_in_the_body_alone():
     bodies = [
         rb'{"errorType":"SyntaxError","errorMessage":"Unexpected token \ud83d"}',
         b'{"errorType":"Error","trace":[]}',
+        b'{"took":NaN,"errorType":"Error","errorMessage":"late"}',
         b'{"errorType":"Error","errorMessage":{"code":1e400}}',
         b'{"errorType":"Error","errorMessage":"\xff',
         b'"' + b"x" * (6 << 20) + b'"',
@@ -252,3 +253,24 @@ def memory_is_not_held_by_functions_that_fail_or_hang():
 
     released.set()
     wait_for("the other records", lambda: len(hanging.accepted) == 80)
+
+
+def slow_functions_leave_memory_to_a_further_mapping():
+    released = threading.Event()
+    stream("backlog", shards=6)
+    for n in range(120):
+        put("backlog", "x" * 100_000, key=str(n))
+    slow = [Function(f"slow{n}", lambda _: released.wait(120)) for n in range(8)]
+    uuids = [create("backlog", FunctionName=f"slow{n}") for n in range(8)]
+    wait_for("the invocations", lambda: sum(len(it.events) for it in slow) >= 6)
+    wait_for("the report", lambda: any("Memory.Exhausted" in result(it) for it in uuids))
+    assert "aws.lambda.memory.bytes" in millrace("doctor").stdout
+
+    stream("other", *["y" * 20_000] * 20)
+    other = Function("other")
+    create("other")
+    other.receives(*["y" * 20_000] * 20)
+
+    released.set()
+    wait_for("the backlog", lambda: all(len(it.accepted) == 120 for it in slow))
+    wait_for("the recovery", lambda: all(result(it) == "OK" for it in uuids))

@@ -199,10 +199,10 @@ def test_the_rest_of_dynamodb_is_refused_by_name():
     target = {"TableName": "first", "Key": item("a")}
     values = {"ExpressionAttributeValues": {":v": typed("a")}}
     for part, members in [
-        ("begins_with", {"ConditionExpression": "begins_with(a, :v)", **values}),
-        ("BETWEEN", {"ConditionExpression": "a BETWEEN :v AND :v", **values}),
-        ("nested", {"UpdateExpression": "SET a.b = :v", **values}),
-        ("if_not_exists", {"UpdateExpression": "SET a = if_not_exists(a, :v)", **values}),
+        ("ends_with", {"ConditionExpression": "ends_with(a, :v)", **values}),
+        ("invalid for update", {"UpdateExpression": "SET a.b = :v", **values}),
+        ("does not exist in the item", {"UpdateExpression": "SET a = b"}),
+        ("incorrect data type", {"UpdateExpression": "SET a = :v + :v", **values}),
         ("CONTAINS", {"Expected": {"a": {"ComparisonOperator": "CONTAINS", "Value": typed("a")}}}),
         (":w", {"UpdateExpression": "SET a = :w", **values}),
         ("part of the key", {"UpdateExpression": "SET leaseKey = :v", **values}),
@@ -214,11 +214,13 @@ def test_the_rest_of_dynamodb_is_refused_by_name():
     assert scan("first") == []
 
     with fails(INVALID, "ProjectionExpression"):
-        dynamodb.get_item(**target, ProjectionExpression="a")
+        dynamodb.get_item(**target, AttributesToGet=["a"])
     with fails("UnsupportedOperationException", "BatchGetItem"):
         dynamodb.batch_get_item(RequestItems={"first": {"Keys": [item("a")]}})
     with fails(INVALID, "DynamoDB Streams"):
         create("streamed", StreamSpecification={"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"})
+    with fails(INVALID, "aws.volumes.encrypted"):
+        create("encrypted", SSESpecification={"Enabled": True})
     with fails(INVALID, "one HASH key"):
         dynamodb.create_table(**definition("sorted", KeySchema=definition("")["KeySchema"] * 2))
 
@@ -248,6 +250,7 @@ def test_items_and_tables_have_limits():
         for number in range(3000):
             put("full", f"small-{number}")
     put("full", "lease", leaseCounter=10, leaseOwner="w" * 200)
+    assert "application full cannot lease a new shard" in millrace("doctor").stdout
 
     put("first", "others still write")
     for number in range(2):
@@ -260,12 +263,5 @@ def test_kafka_clients_cannot_change_the_topic():
     assert produced.returncode != 0, produced
     assert millrace("topic", "alter", TOPIC, "--partitions", "2").returncode != 0
     assert millrace("config", "set", "topic", TOPIC, "cleanup.policy=delete").returncode != 0
+    assert "DeleteTable" in millrace("topic", "delete", TOPIC, "--yes").stderr
     assert keys(scan("first")) == ["others still write"]
-
-
-def test_deleting_the_topic_deletes_all_tables():
-    assert millrace("topic", "delete", TOPIC, "--yes").returncode == 0
-    assert dynamodb.list_tables()["TableNames"] == []
-
-    create("first")
-    assert scan("first") == []

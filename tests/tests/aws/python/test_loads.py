@@ -12,7 +12,21 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
 
-from test_firehose_support import create, errors, firehose, lines, objects, processors, put, routes, s3, settle, stat
+from test_firehose_support import (
+    aggregate,
+    create,
+    errors,
+    firehose,
+    lines,
+    objects,
+    processors,
+    put,
+    routes,
+    s3,
+    settle,
+    stat,
+    stream_source,
+)
 from test_loads_support import FIREHOSE_BYTES, MIB, Http2, Watchdog, open_socket, query_workers, read_proc
 from test_secured_support import (
     CONSOLE,
@@ -407,3 +421,26 @@ def several_silent_functions():
         return 200, {"records": [record | {"result": "Ok"} for record in json.loads(request.body)["records"]]}
 
     stall_several_peers(create_silent, accept)
+
+
+def records_that_grow():
+    delimiter = processors(AppendDelimiterToRecord={"Delimiter": "d" * 5000})
+    hints = {"SizeInMBs": 128, "IntervalInSeconds": 5}
+    conversion = {
+        "InputFormatConfiguration": {"Deserializer": {"OpenXJsonSerDe": {}}},
+        "OutputFormatConfiguration": {"Serializer": {"ParquetSerDe": {}}},
+    }
+    kinesis.create_stream(StreamName="tiny", ShardCount=1)
+    kinesis.create_stream(StreamName="aggregates", ShardCount=1, MaxRecordSizeInKiB=10240)
+    create("delimited", stream_source("tiny"), CompressionFormat="GZIP", BufferingHints=hints, **delimiter)
+    create("converted", stream_source("aggregates"), DataFormatConversionConfiguration=conversion)
+
+    with Watchdog(FIREHOSE_BYTES):
+        for _ in range(180):
+            kinesis.put_records(StreamName="tiny", Records=[{"PartitionKey": "k", "Data": b"x"}] * 500)
+        kinesis.put_record(StreamName="aggregates", PartitionKey="k", Data=aggregate(b"k", [b"x"] * 1_000_000))
+        assert_served()
+        assert_delivered()
+
+        wait_for("the delimited records", lambda: stat("delivered_records_total", "delimited") == 90_000, 400)
+        wait_for("the error records", lambda: stat("failed_records_total", "converted") == 1_000_000, 400)

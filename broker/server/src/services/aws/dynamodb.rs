@@ -21,7 +21,7 @@ impl Service for Entry {
     fn start(&mut self, cx: &mut Context<'_>) -> Result<(), StartError> {
         let Some(aws) = &mut cx.aws else { return Ok(()) };
 
-        let dynamodb = DynamoDb::new(aws.cluster.clone(), min_lease_replicas(&cx.config));
+        let dynamodb = DynamoDb::with_volumes(aws.cluster.clone(), min_lease_replicas(&cx.config), aws.volumes);
 
         aws.apis.push(API.serve(&dynamodb));
         self.0 = Some(dynamodb);

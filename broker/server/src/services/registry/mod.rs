@@ -67,12 +67,15 @@ impl Service for Entry {
 
         // Produced records are validated until the Kafka port has closed.
         cx.tasks.for_broker_ports.spawn(restarting("schema-registry", registry.clone(), Registry::follow));
+        let is_serving = !self.bound.is_empty();
+        cx.tasks.background.spawn(restarting("schemas-topic", registry.clone(), move |it| it.protect(is_serving)));
+
         let ids = self.ids.insert(Arc::new(Ids(registry.clone())));
         broker.hooks.schema_ids.get_or_init(|| Arc::downgrade(ids));
 
         cx.started.registry = Some(registry.clone());
         cx.started.external_registry = self.external.take();
-        if self.bound.is_empty() {
+        if !is_serving {
             return Ok(());
         }
 
@@ -134,6 +137,7 @@ fn authentication(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, config
     use millrace_console::Authentication as Chosen;
 
     match user_listener::choose(broker, config, config.schema_registry.auth_listener.as_deref()) {
+        Some((_, Chosen::Loopback)) if config.schema_registry.auth_listener.is_none() => Authentication::Loopback,
         Some((_, Chosen::Loopback)) => Authentication::Anonymous,
         Some((listener, Chosen::Sasl { mechanisms, allow_without_tls })) => {
             let users = UserListener {

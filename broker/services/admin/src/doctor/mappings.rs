@@ -1,7 +1,7 @@
-//! Finds event source mappings whose function fails, or that no broker runs.
+//! Finds event source mappings whose function fails, or that no broker runs, and KCL applications whose table is full.
 
 use millrace_client::Client;
-use millrace_client::admin::status_text::MappingCode;
+use millrace_client::admin::status_text::{MEMORY_EXHAUSTED, MappingCode};
 
 use crate::finding::{Finding, Severity};
 use crate::groups::aws::{Consumer, describe};
@@ -11,7 +11,7 @@ use crate::timestamp::second;
 /// Other checks report a broker that does not respond.
 pub async fn list(client: &Client) -> Vec<Consumer> {
     let mut consumers = describe(client, None).await.unwrap_or_default().found;
-    consumers.retain(|consumer| consumer.function.is_some() && consumer.listing.state != "Disabled");
+    consumers.retain(|consumer| consumer.listing.state != "Disabled");
     consumers
 }
 
@@ -21,6 +21,12 @@ pub fn findings(mappings: &[Consumer]) -> Vec<Finding> {
 
 fn finding(mapping: &Consumer) -> Option<Finding> {
     let uuid = &mapping.listing.name;
+    if mapping.function.is_none() {
+        let what = format!("the KCL application {uuid} cannot lease a new shard: {}", mapping.error.as_deref()?);
+        let remedy = "Delete items or tables of its creator. `aws dynamodb describe-table` shows their sizes.";
+        return Some(Finding::new(Severity::Problem, visible(what), remedy));
+    }
+
     let subject = format!("the event source mapping {uuid} of function {}", mapping.function.as_deref()?);
     if mapping.coordinator < 0 {
         let remedy = "Unless a broker has just failed, set aws.listeners and aws.lambda.endpoint on a running broker.";
@@ -50,6 +56,9 @@ fn remedy(code: MappingCode<'_>) -> &'static str {
         }
         MappingCode::Destination(_) | MappingCode::S3(_) => {
             "Restore the failure destination, or give the mapping another. The shard waits until then."
+        }
+        MappingCode::Other(MEMORY_EXHAUSTED) => {
+            "Raise aws.lambda.memory.bytes, or lower the BatchSize of slow functions."
         }
         MappingCode::Other(_) => "Check that the source exists, has leaders, and keeps its records long enough.",
     }

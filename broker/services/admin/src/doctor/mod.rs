@@ -52,7 +52,7 @@ impl Report {
             Ok(findings) => self.findings.extend(findings),
             // A missing permission is not a finding, but a timeout is.
             Err(error) if error.is_timeout() => {
-                let remedy = "A broker or the controllers are not responding. Check their logs, or increase --timeout.";
+                let remedy = "A broker or the controllers are not responding. Check their logs.";
                 self.findings.push(Finding::new(Severity::Warning, format!("{name}: {}", error.what()), remedy));
             }
             Err(_) => {}

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_client::admin::transactions::OpenTransaction;
-use millrace_client::{Broker, Client, is_retriable};
+use millrace_client::{Broker, Client, is_retriable, name_of};
 use millrace_metadata::ErrorCode;
+use millrace_security::BackingTopic;
 
 use crate::deadline::Deadline;
 use crate::error::Error;
@@ -44,7 +45,10 @@ impl InPartitions {
     }
 
     async fn attempt(client: &Client, topics: Option<&[String]>, deadline: Deadline) -> Result<InPartitions, Error> {
-        let metadata = deadline.run(client.metadata(topics)).await?;
+        let mut metadata = deadline.run(client.metadata(topics)).await?;
+        // No client can write to these, or read them.
+        metadata.topics.retain(|topic| !BackingTopic::from_name(name_of(topic)).is_some_and(|it| it.is_private));
+
         let leaders: Vec<Broker> = metadata.brokers.iter().map(Broker::from).collect();
         let requests = leaders.iter().map(|leader| deadline.run(client.open_transactions_at(leader, &metadata)));
 

@@ -14,6 +14,9 @@ pub enum Code {
     /// The source's records were deleted before their delivery.
     #[serde(rename = "Source.RecordsExpired")]
     RecordsExpired,
+    /// An unclean election or a restore removed records that the delivery had read.
+    #[serde(rename = "Source.Truncated")]
+    Truncated,
     /// A partition of the source has been unreadable for longer than the scanner's grace period.
     #[serde(rename = "Source.Unavailable")]
     SourceUnavailable,

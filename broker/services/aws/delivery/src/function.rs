@@ -191,22 +191,19 @@ fn is_function_error(response: &Response) -> bool {
 
 /// The members' values are not parsed, because a runtime can write half of a surrogate pair.
 fn has_error_body(response: &Response) -> bool {
-    let Some(inside) = response.body.trim_ascii_start().strip_prefix(b"{") else {
+    if !response.body.trim_ascii_start().starts_with(b"{") {
         return response.body.starts_with(EMULATOR_TIMEOUT_MESSAGE);
+    }
+
+    // Python writes these words into an ordinary result.
+    let json = String::from_utf8_lossy(&response.body).replace("NaN", "0").replace("Infinity", "0");
+    let Ok(members) = serde_json::from_str::<HashMap<String, Option<IgnoredAny>>>(&json) else {
+        return !json.trim_end().ends_with('}')
+            || json.contains(r#""errorType""#)
+            || json.contains(r#""errorMessage""#);
     };
 
-    match serde_json::from_slice::<HashMap<String, Option<IgnoredAny>>>(&response.body) {
-        Ok(members) => {
-            let [kind, message, trace, stack] = ["errorType", "errorMessage", "trace", "stackTrace"]
-                .map(|name| matches!(members.get(name), Some(Some(_))));
-            (kind && (message || trace || stack || members.len() == 1)) || (message && stack)
-        }
-        // Python writes NaN into an ordinary result, which ends the parsing too.
-        Err(error) => {
-            error.is_eof()
-                || [r#""errorType""#, r#""errorMessage""#]
-                    .iter()
-                    .any(|name| inside.trim_ascii_start().starts_with(name.as_bytes()))
-        }
-    }
+    let [kind, message, trace, stack] =
+        ["errorType", "errorMessage", "trace", "stackTrace"].map(|name| matches!(members.get(name), Some(Some(_))));
+    (kind && (message || trace || stack || members.len() == 1)) || (message && stack)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millrace_client::leader::{Fetched, Read};
+use millrace_client::position::BatchEpochs;
 use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::{Run, ShardId, Shards, document_key};
 use millrace_metadata::{Image, TopicImage};
@@ -16,7 +17,7 @@ use crate::topic::Topic;
 pub struct KeyOrder {
     /// With the version of the stream's document.
     shards: Mutex<Option<(u64, Arc<Shards>)>>,
-    /// Closed shards whose last offsets an unclean election removed.
+    /// Closed shards whose last offsets an unclean election removed, below `millrace.version` 22.
     truncated: Mutex<BTreeSet<u32>>,
 }
 
@@ -24,6 +25,9 @@ pub struct KeyOrder {
 pub struct Ordered {
     /// Its `end_offset` is that of the partition.
     pub fetched: Fetched,
+    pub epochs: BatchEpochs,
+    /// The records continue only a position that is confirmed in this epoch.
+    pub leader_epoch: Option<i32>,
     pub shard: Option<(Arc<Shards>, ShardId)>,
     /// The end of a closed shard.
     pub shard_end: Option<i64>,
@@ -59,15 +63,19 @@ impl KeyOrder {
         let image = topic.cluster.image();
         let stored = topic.image_in(&image)?;
         let route = topic.cluster.route(&stored, partition);
+        let leader_epoch = route.epoch();
         let Some(shards) = self.shards(&image, &stored) else {
-            return Ok(Some(Ordered { fetched: route.read(read).await?, shard: None, shard_end: None }));
+            let (fetched, epochs) = route.read_with_epochs(read).await?;
+            return Ok(Some(Ordered { fetched, epochs, leader_epoch, shard: None, shard_end: None }));
         };
+
+        shards.confirm(&topic.cluster, partition, &route).await?;
 
         let Some(run) = shards.next_run(partition, read.from, |run| self.is_finished(run, &delivered)) else {
             return Ok(None);
         };
 
-        let mut fetched = route.read(read).await?;
+        let (mut fetched, epochs) = route.read_with_epochs(read).await?;
         if let Some(end) = run.end_offset {
             fetched.records.retain(|record| record.offset < end);
             fetched.next_offset = fetched.next_offset.min(end);
@@ -75,7 +83,13 @@ impl KeyOrder {
                 self.truncated.lock().extend(run.shard.map(|id| id.0));
             }
         }
-        Ok(Some(Ordered { fetched, shard: run.shard.map(|id| (shards, id)), shard_end: run.end_offset }))
+        Ok(Some(Ordered {
+            fetched,
+            epochs,
+            leader_epoch,
+            shard: run.shard.map(|id| (shards, id)),
+            shard_end: run.end_offset,
+        }))
     }
 
     fn is_finished(&self, run: &Run, delivered: impl Fn(i32) -> i64) -> bool {

@@ -4,19 +4,26 @@
 //! F3 89 9A C2 | AggregatedRecord (protobuf) | MD5 of the protobuf (16 bytes)
 //! ```
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use prost::Message;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 pub const MAGIC: [u8; 4] = [0xF3, 0x89, 0x9A, 0xC2];
 const DIGEST_BYTES: usize = 16;
 
-#[derive(Message)]
-struct Aggregate {
-    #[prost(bytes = "bytes", repeated, tag = "1")]
-    partition_keys: Vec<Bytes>,
-    #[prost(message, repeated, tag = "3")]
-    records: Vec<Entry>,
+/// The fields of `AggregatedRecord`.
+const PARTITION_KEYS: u32 = 1;
+const RECORDS: u32 = 3;
+
+/// Yields the user records one at a time, because all of them take up to 30 times the memory of their aggregate.
+pub struct Aggregate {
+    message: Bytes,
+    partition_keys: Vec<Range<u32>>,
+    /// Of the next field.
+    position: usize,
 }
 
 #[derive(Message)]
@@ -33,24 +40,69 @@ pub struct UserRecord {
     pub data: Bytes,
 }
 
-/// The user records of an aggregate. As in the KCL, anything but an intact aggregate is an ordinary record: `None`.
-pub fn deaggregate(data: &Bytes) -> Option<Vec<UserRecord>> {
-    let (message, digest) = data.strip_prefix(&MAGIC)?.split_last_chunk::<DIGEST_BYTES>()?;
-    if Md5::digest(message)[..] != digest[..] {
-        return None;
+impl Aggregate {
+    /// As in the KCL, anything but an intact aggregate is an ordinary record: `None`.
+    pub fn parse(data: &Bytes) -> Option<Aggregate> {
+        let (message, digest) = data.strip_prefix(&MAGIC)?.split_last_chunk::<DIGEST_BYTES>()?;
+        if Md5::digest(message)[..] != digest[..] {
+            return None;
+        }
+
+        let mut aggregate = Aggregate { message: data.slice_ref(message), partition_keys: Vec::new(), position: 0 };
+        let mut highest_index = None;
+        while aggregate.position < message.len() {
+            match aggregate.next_field()? {
+                (PARTITION_KEYS, key) => aggregate.partition_keys.push(key.start as u32..key.end as u32),
+                (RECORDS, entry) => highest_index = highest_index.max(Some(aggregate.entry(entry)?.0)),
+                _ => {}
+            }
+        }
+
+        aggregate.position = 0;
+        (highest_index? < aggregate.partition_keys.len()).then_some(aggregate)
     }
 
-    let Aggregate { partition_keys, records } = Aggregate::decode(data.slice_ref(message)).ok()?;
-    if records.is_empty() {
-        return None;
+    /// A field's number and the place of its value, which is empty for one that is skipped.
+    fn next_field(&mut self) -> Option<(u32, Range<usize>)> {
+        let mut rest = &self.message[self.position..];
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+
+        let length = match (number, wire_type) {
+            (_, WireType::LengthDelimited) => usize::try_from(decode_varint(&mut rest).ok()?).ok()?,
+            (PARTITION_KEYS | RECORDS, _) => return None,
+            _ => skip_field(wire_type, number, &mut rest, DecodeContext::default()).ok().map(|()| 0)?,
+        };
+
+        let start = self.message.len() - rest.len();
+        self.position = start + rest.get(..length)?.len();
+        Some((number, start..self.position))
     }
 
-    records.into_iter().map(|entry| unpack(entry, &partition_keys)).collect()
+    /// The index of the key, and the data.
+    fn entry(&self, place: Range<usize>) -> Option<(usize, Bytes)> {
+        let entry = Entry::decode(self.message.slice(place)).ok()?;
+        Some((usize::try_from(entry.partition_key_index?).ok()?, entry.data?))
+    }
 }
 
-fn unpack(entry: Entry, partition_keys: &[Bytes]) -> Option<UserRecord> {
-    let key = partition_keys.get(usize::try_from(entry.partition_key_index?).ok()?)?.clone();
-    Some(UserRecord { key, data: entry.data? })
+/// [`Aggregate::parse`] has checked every field, so only the end of the message ends the records.
+impl Iterator for Aggregate {
+    type Item = UserRecord;
+
+    fn next(&mut self) -> Option<UserRecord> {
+        loop {
+            if let (RECORDS, place) = self.next_field()? {
+                let (index, data) = self.entry(place)?;
+                let key = &self.partition_keys[index];
+                return Some(UserRecord { key: self.message.slice(key.start as usize..key.end as usize), data });
+            }
+        }
+    }
+}
+
+/// All user records at once. See [`Aggregate::parse`].
+pub fn deaggregate(data: &Bytes) -> Option<Vec<UserRecord>> {
+    Aggregate::parse(data).map(Iterator::collect)
 }
 
 /// Frames a protobuf message as an aggregate.

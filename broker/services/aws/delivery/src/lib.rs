@@ -3,12 +3,14 @@
 
 mod allow_list;
 pub mod buckets;
+mod compat;
 pub mod failure;
 pub mod function;
 pub mod key_order;
 pub mod kpl;
 pub mod outbound;
 mod outputs;
+pub mod positions;
 mod request_secrets;
 pub mod scheduler;
 pub mod settings;

@@ -128,16 +128,18 @@ impl Outbound {
         let secrets = RequestSecrets::of(&url, &headers);
         let request = self.connector.0.request(method, url).headers(headers).body(body).timeout(timeout);
         let mut response = request.send().await.map_err(&failed)?;
+        // The size of an error page says nothing about the records.
+        let too_large = if response.status().is_success() { "ResponseTooLarge" } else { "InvalidResponse" };
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(&failed)? {
             if body.len() + chunk.len() > max_response_bytes {
-                return Err(failure("ResponseTooLarge", format!("the response exceeds {max_response_bytes} bytes")));
+                return Err(failure(too_large, format!("the response exceeds {max_response_bytes} bytes")));
             }
             body.extend_from_slice(&chunk);
         }
         if matches!(body.trim_ascii_start(), [b'{' | b'[', ..]) {
             let measured = Encoding::Json.structure_bytes(&body, MAX_STRUCTURE_BYTES);
-            measured.map_err(|error| failure("ResponseTooLarge", error.message))?;
+            measured.map_err(|error| failure(too_large, error.message))?;
         }
 
         Ok(Response { status: response.status(), headers: std::mem::take(response.headers_mut()), body, secrets })

@@ -10,15 +10,19 @@ use millrace_metadata::command::DocumentChange;
 use millrace_tasks::restarting;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::tenure::{Owner, Ownership, Tenure};
+use crate::tenure::{HANDOVER_WRITE_TIMEOUT, Owner, Ownership, Tenure};
 
 const TICK: Duration = Duration::from_millis(100);
 /// A broker waits this long for each delivery that it runs before it claims another, so that idle brokers win.
 const CLAIM_DELAY: Duration = Duration::from_millis(100);
 const MAX_CLAIM_DELAY: Duration = Duration::from_secs(2);
 const MAX_CHANGES_PER_TICK: usize = 16;
+/// How long a planned stop waits for requests in flight. It leaves time for the rest of the stop in Kubernetes' 30 s.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A service whose deliveries each have two documents: a definition, and the progress that only the owner changes.
 pub trait Service: Send + Sync + 'static {
@@ -38,7 +42,8 @@ pub trait Service: Send + Sync + 'static {
     /// Whether this broker has the settings to run a delivery.
     fn can_deliver(&self) -> bool;
 
-    /// Continues a delivery from its stored progress. Returns once this broker no longer owns it.
+    /// Continues a delivery from its stored progress. Returns once this broker no longer owns it, or after
+    /// [`Tenure::handover`].
     fn deliver(
         self: Arc<Self>,
         name: String,
@@ -79,20 +84,41 @@ pub fn is_defined<S: Service>(image: &Image, name: &str) -> bool {
 
 /// Runs until it is dropped, which ends this broker's deliveries.
 pub async fn supervise<S: Service>(service: Arc<S>) {
+    supervise_until(service, CancellationToken::new()).await;
+}
+
+/// As [`supervise`]. Once `handover` is cancelled, it passes each delivery on after its requests in flight, and returns.
+pub async fn supervise_until<S: Service>(service: Arc<S>, handover: CancellationToken) {
+    let mut deliveries = Deliveries::default();
+    handover.run_until_cancelled(schedule(&service, &mut deliveries, &handover)).await;
+
+    let deadline = tokio::time::Instant::now() + HANDOVER_TIMEOUT;
+    for (name, delivery) in deliveries.0 {
+        if let Some(worker) = delivery.worker
+            && tokio::time::timeout_at(deadline, worker).await.is_err()
+        {
+            tracing::warn!(
+                delivery = name,
+                "a request is still in flight after {HANDOVER_TIMEOUT:?}; the next owner repeats it"
+            );
+        }
+    }
+}
+
+async fn schedule<S: Service>(service: &Arc<S>, deliveries: &mut Deliveries, handover: &CancellationToken) {
     let cluster = service.cluster();
     let mut images = cluster.images();
-    let mut deliveries = Deliveries::default();
 
     loop {
         let image = images.borrow_and_update().clone();
         let this = image.broker(cluster.node_id()).map(|broker| Owner { broker: broker.id, epoch: broker.epoch });
-        follow::<S>(&image, &mut deliveries);
-        run_workers(&service, &image, this, &mut deliveries);
+        follow::<S>(&image, deliveries);
+        run_workers(service, &image, this, deliveries, handover);
 
-        let mut changes = service.maintain(&image, &deliveries);
+        let mut changes = service.maintain(&image, deliveries);
         changes.extend(leftovers::<S>(&image));
         if let Some(this) = this.filter(|this| this.is_live(&image) && service.can_deliver()) {
-            changes.extend(claims::<S>(&image, this, &mut deliveries));
+            changes.extend(claims::<S>(&image, this, deliveries));
         }
         let is_idle = changes.is_empty() && deliveries.0.is_empty();
         drop(image);
@@ -125,13 +151,22 @@ fn follow<S: Service>(image: &Image, deliveries: &mut Deliveries) {
     }
 }
 
-fn run_workers<S: Service>(service: &Arc<S>, image: &Image, this: Option<Owner>, deliveries: &mut Deliveries) {
+fn run_workers<S: Service>(
+    service: &Arc<S>,
+    image: &Image,
+    this: Option<Owner>,
+    deliveries: &mut Deliveries,
+    handover: &CancellationToken,
+) {
     for (name, delivery) in &mut deliveries.0 {
         match this.filter(|_| delivery.ownership.owner == this && is_defined::<S>(image, name)) {
             None => delivery.worker = None,
             Some(this) if delivery.worker.as_ref().is_none_or(AbortOnDropHandle::is_finished) => {
                 let name = name.clone();
-                let worker = restarting(S::TASK, service.clone(), move |service| deliver(service, name.clone(), this));
+                let handover = handover.clone();
+                let worker = restarting(S::TASK, service.clone(), move |service| {
+                    deliver(service, name.clone(), this, handover.clone())
+                });
                 let task = tokio::spawn(worker);
                 delivery.worker = Some(AbortOnDropHandle::new(task));
             }
@@ -141,13 +176,26 @@ fn run_workers<S: Service>(service: &Arc<S>, image: &Image, this: Option<Owner>,
 }
 
 /// Does nothing if another broker has taken the delivery over.
-async fn deliver<S: Service>(service: Arc<S>, name: String, this: Owner) {
+async fn deliver<S: Service>(service: Arc<S>, name: String, this: Owner, handover: CancellationToken) {
     let cluster = service.cluster().clone();
-    let Ok(Some((mut progress, version))) = load::<S::Progress>(&cluster.image(), S::PROGRESS, &name) else { return };
-    if *S::owner(&mut progress) == Some(this) {
-        let tenure = Tenure::new(cluster, format!("{}{name}", S::PROGRESS), this, version);
-        service.deliver(name, progress, tenure).await;
+    let key = format!("{}{name}", S::PROGRESS);
+    let Some((progress, version)) = load_own::<S>(&cluster.image(), &name, this) else { return };
+
+    let tenure = Tenure::new(cluster.clone(), key.clone(), this, version, handover.clone());
+    service.deliver(name.clone(), progress, tenure).await;
+
+    if handover.is_cancelled()
+        && let Some((mut progress, version)) = load_own::<S>(&cluster.image(), &name, this)
+    {
+        *S::owner(&mut progress) = None;
+        // After a failure, another broker takes over once this one has stopped.
+        let _ = timeout(HANDOVER_WRITE_TIMEOUT, cluster.alter(Vec::from_iter(put(&key, version, &progress)))).await;
     }
+}
+
+fn load_own<S: Service>(image: &Image, name: &str, this: Owner) -> Option<(S::Progress, u64)> {
+    let (mut progress, version) = load::<S::Progress>(image, S::PROGRESS, name).ok()??;
+    (*S::owner(&mut progress) == Some(this)).then_some((progress, version))
 }
 
 fn leftovers<S: Service>(image: &Image) -> impl Iterator<Item = DocumentChange> {

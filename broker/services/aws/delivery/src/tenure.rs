@@ -8,9 +8,13 @@ use millrace_metadata::document::ABSENT;
 use millrace_metadata::{Image, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 const REJECTION_BACKOFF: Duration = Duration::from_secs(10);
+
+/// How long a planned stop waits for a write to the metadata. The last nodes of a cluster have no controller.
+pub const HANDOVER_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The broker that runs a delivery, in one of its incarnations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,11 +51,19 @@ pub struct Tenure {
     version: AtomicU64,
     /// The last version that is known to name this owner.
     confirmed: AtomicU64,
+    /// Cancelled at a planned stop. The delivery then completes its requests in flight, stores its progress and returns.
+    pub handover: CancellationToken,
 }
 
 impl Tenure {
-    pub(crate) fn new(cluster: Cluster, key: String, owner: Owner, version: u64) -> Tenure {
-        Tenure { cluster, key, owner, version: version.into(), confirmed: ABSENT.into() }
+    pub(crate) fn new(
+        cluster: Cluster,
+        key: String,
+        owner: Owner,
+        version: u64,
+        handover: CancellationToken,
+    ) -> Tenure {
+        Tenure { cluster, key, owner, version: version.into(), confirmed: ABSENT.into(), handover }
     }
 
     /// Stores the progress. It retries until the outcome is known, and calls `on_rejection` if that may take long.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use millrace_client::position::Position;
 use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::{Image, TopicId, TopicImage};
 
@@ -35,7 +36,7 @@ impl Topic {
         send: impl Fn(Route) -> F,
     ) -> Result<T, ClusterError> {
         let send = &send;
-        self.cluster.retry(|_| async move { send(self.cluster.route(&self.image()?, partition)).await }).await
+        self.cluster.retry(|_| async move { send(self.route(partition)?).await }).await
     }
 
     /// The end offsets of the partitions that have a leader.
@@ -49,12 +50,26 @@ impl Topic {
     }
 
     /// The first offsets at or after a time in ms since 1970, or else the end offsets.
-    pub async fn start_offsets(&self, time_ms: Option<i64>) -> Result<BTreeMap<i32, i64>, ClusterError> {
-        let mut offsets = BTreeMap::new();
+    pub async fn start_positions(&self, time_ms: Option<i64>) -> Result<BTreeMap<i32, Position>, ClusterError> {
+        let mut positions = BTreeMap::new();
         for partition in self.partitions() {
-            offsets.insert(partition, self.request(partition, |route| start_offset(route, time_ms)).await?);
+            positions.insert(partition, self.start_position(partition, time_ms).await?);
         }
-        Ok(offsets)
+        Ok(positions)
+    }
+
+    pub async fn start_position(&self, partition: i32, time_ms: Option<i64>) -> Result<Position, ClusterError> {
+        self.request(partition, |route| async move { Ok(route.position(start_offset(&route, time_ms).await?)) }).await
+    }
+
+    /// To the partition's current leader.
+    pub fn route(&self, partition: i32) -> Result<Route, ClusterError> {
+        Ok(self.cluster.route(&self.image()?, partition))
+    }
+
+    /// See [`Route::confirm`].
+    pub async fn confirm(&self, partition: i32, position: Position) -> Result<Position, ClusterError> {
+        self.request(partition, |route| async move { route.confirm(position).await }).await
     }
 
     /// The offset nearest to `offset` that exists, after retention or an unclean election removed that one.
@@ -63,7 +78,7 @@ impl Topic {
     }
 }
 
-async fn start_offset(route: Route, time_ms: Option<i64>) -> Result<i64, ClusterError> {
+async fn start_offset(route: &Route, time_ms: Option<i64>) -> Result<i64, ClusterError> {
     // In this order, a record that arrives in between is not skipped.
     let end = route.end().await?;
     let Some(time_ms) = time_ms else { return Ok(end) };

@@ -56,6 +56,7 @@ pub fn applications(
         name: table.name,
         kind: consumer_kind::KCL.to_owned(),
         coordinator: state.leader,
+        error: table.is_full.then(|| "the lease table is full".to_owned()),
         is_enabled: true,
         ..Default::default()
     };

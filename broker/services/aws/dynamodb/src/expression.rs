@@ -1,25 +1,33 @@
-//! Parses condition and update expressions.
+//! Parses condition, update and projection expressions.
 //!
 //! ```text
-//! condition = all {"OR" all}            update = clause {clause}
-//! all       = test {"AND" test}         clause = "SET" name "=" :value {"," ...}
-//! test      = "NOT" test                       | "REMOVE" name {"," ...}
-//!           | "(" condition ")"                | "ADD" name :value {"," ...}
-//!           | ("attribute_exists" | "attribute_not_exists") "(" name ")"
-//!           | name ("=" | "<>" | "<" | "<=" | ">" | ">=") :value
+//! condition = all {"OR" all}                       update = clause {clause}
+//! all       = test {"AND" test}                    clause = "SET" path "=" term [("+" | "-") term] {"," ...}
+//! test      = "NOT" test                                  | "REMOVE" path {"," ...}
+//!           | "(" condition ")"                           | ("ADD" | "DELETE") path :value {"," ...}
+//!           | function "(" operands ")"            term   = path | :value
+//!           | operand comparator operand                  | "if_not_exists(" path "," term ")"
+//!           | operand "IN" "(" operands ")"               | "list_append(" term "," term ")"
+//!           | operand "BETWEEN" operand "AND" operand
+//! operand   = path | :value | "size(" path ")"     path   = name {"." name | "[" index "]"}
 //! ```
 
 use std::collections::BTreeMap;
 
 use millrace_aws::Error;
-use millrace_leases::limits::MAX_ITEM_BYTES;
-use millrace_leases::{Comparator, Condition, Item, Update, Value, codec};
+use millrace_leases::limits::{self, MAX_ITEM_BYTES};
+use millrace_leases::{
+    Action, Comparator, Condition, Edit, Item, Operand, Path, Projection, Step, Term, Test, Update, Value, codec,
+};
 
 use crate::values::{Attributes, item};
 
 const MAX_DEPTH: usize = 16;
 /// Each use of a value copies it. The copies may add this much to the request.
 const MAX_REPEATED_BYTES: usize = MAX_ITEM_BYTES / 16;
+const FUNCTIONS: [(&str, Test); 3] =
+    [("attribute_type", Test::HasType), ("begins_with", Test::BeginsWith), ("contains", Test::Contains)];
+const TYPES: [&str; 10] = ["B", "BOOL", "BS", "L", "M", "N", "NS", "NULL", "S", "SS"];
 const COMPARATORS: [(&str, Comparator); 6] = [
     ("=", Comparator::Equal),
     ("<>", Comparator::NotEqual),
@@ -54,8 +62,17 @@ impl Placeholders {
         parser.expect("").map(|()| condition)
     }
 
-    pub fn updates(&mut self, text: &str) -> Result<BTreeMap<String, Update>, Error> {
+    pub fn updates(&mut self, text: &str) -> Result<Action, Error> {
         Parser { member: "UpdateExpression", rest: text, placeholders: self }.updates()
+    }
+
+    pub fn projection(&mut self, text: &str) -> Result<Projection, Error> {
+        let mut parser = Parser { member: "ProjectionExpression", rest: text, placeholders: self };
+        let mut paths = parser.list(Parser::path)?;
+        parser.expect("")?;
+
+        paths.sort();
+        parser.check_distinct(paths.iter()).map(|()| Projection::new(paths))
     }
 }
 
@@ -110,18 +127,36 @@ impl<'a> Parser<'a> {
         Error::validation(format!("Invalid {}: {why}", self.member))
     }
 
-    fn unsupported(&self, what: impl std::fmt::Display) -> Error {
-        self.invalid(format_args!("lease tables do not support {what}"))
-    }
-
     fn unexpected(&self, token: &str) -> Error {
-        match token.to_ascii_uppercase().as_str() {
+        match token {
             "" => self.invalid("Syntax error; the expression is incomplete"),
-            "." | "[" => self.unsupported("nested attributes"),
-            "+" | "-" => self.unsupported("arithmetic; use ADD"),
-            keyword @ ("BETWEEN" | "IN" | "DELETE") => self.unsupported(keyword),
             _ => self.invalid(format_args!("Syntax error; token: \"{token:.100}\"")),
         }
+    }
+
+    /// Takes a function's name and its parenthesis. Without one, the name is an attribute's.
+    fn accept_call(&mut self, function: &str) -> bool {
+        let before = self.rest;
+        let is_call = self.next() == function && self.accept("(");
+        if !is_call {
+            self.rest = before;
+        }
+        is_call
+    }
+
+    fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, Error>) -> Result<Vec<T>, Error> {
+        let mut list = vec![one(self)?];
+        while self.accept(",") {
+            list.push(one(self)?);
+        }
+        Ok(list)
+    }
+
+    fn check_distinct<'p>(&self, sorted: impl Iterator<Item = &'p Path> + Clone) -> Result<(), Error> {
+        if sorted.clone().zip(sorted.skip(1)).any(|(first, next)| next.starts_with(first)) {
+            return Err(self.invalid("Two document paths overlap with each other"));
+        }
+        Ok(())
     }
 
     fn condition(&mut self, depth: usize) -> Result<Condition, Error> {
@@ -154,46 +189,133 @@ impl<'a> Parser<'a> {
         if matches!(self.peek(), "attribute_exists" | "attribute_not_exists") {
             let exists = self.next() == "attribute_exists";
             self.expect("(")?;
-            let name = self.name()?;
+            let condition = Condition::exists(self.path()?);
             self.expect(")")?;
-            return Ok(if exists { Condition::Exists(name) } else { Condition::absent(name) });
+            return Ok(if exists { condition } else { Condition::Not(Box::new(condition)) });
         }
 
-        let name = self.name()?;
+        match FUNCTIONS.into_iter().find(|(name, _)| self.accept_call(name)) {
+            Some((_, test)) => self.function(test),
+            None => self.comparison(),
+        }
+    }
+
+    fn function(&mut self, test: Test) -> Result<Condition, Error> {
+        let left = self.operand()?;
+        self.expect(",")?;
+        let right = self.operand()?;
+        self.expect(")")?;
+
+        if test == Test::HasType
+            && !matches!(&right, Operand::Value(Value::Text(name)) if TYPES.contains(&name.as_str()))
+        {
+            return Err(self.invalid(format_args!("attribute_type takes a string that is one of {}", TYPES.join(", "))));
+        }
+        Ok(Condition::test(left, test, right))
+    }
+
+    fn comparison(&mut self) -> Result<Condition, Error> {
+        let left = self.operand()?;
+        if self.accept("IN") {
+            self.expect("(")?;
+            let any = self.list(|parser| parser.compare_again(&left, Comparator::Equal))?;
+            return self.expect(")").map(|()| Condition::Any(any));
+        }
+        if self.accept("BETWEEN") {
+            let lower = self.compare_again(&left, Comparator::GreaterOrEqual)?;
+            self.expect("AND")?;
+            return Ok(Condition::All(vec![lower, self.compare_again(&left, Comparator::LessOrEqual)?]));
+        }
+
         let token = self.next();
         let (_, comparator) =
             COMPARATORS.into_iter().find(|(text, _)| *text == token).ok_or_else(|| self.unexpected(token))?;
-        Ok(Condition::Compare(name, comparator, self.value()?))
+        Ok(Condition::test(left, Test::Compare(comparator), self.operand()?))
     }
 
-    fn updates(&mut self) -> Result<BTreeMap<String, Update>, Error> {
-        let mut updates = BTreeMap::new();
-        loop {
+    /// Compares a copy of `left` with the next operand.
+    fn compare_again(&mut self, left: &Operand, comparator: Comparator) -> Result<Condition, Error> {
+        self.charge(codec::encode(left).len())?;
+        Ok(Condition::test(left.clone(), Test::Compare(comparator), self.operand()?))
+    }
+
+    fn operand(&mut self) -> Result<Operand, Error> {
+        if self.accept_call("size") {
+            let path = self.path()?;
+            return self.expect(")").map(|()| Operand::Size(path));
+        }
+        if self.peek().starts_with(':') { self.value().map(Operand::Value) } else { self.path().map(Operand::Path) }
+    }
+
+    fn updates(&mut self) -> Result<Action, Error> {
+        let mut edits = Vec::new();
+        while edits.is_empty() || !self.peek().is_empty() {
             let keyword = self.next();
-            let clause = keyword.to_ascii_uppercase();
-            if !matches!(clause.as_str(), "SET" | "REMOVE" | "ADD") {
-                return Err(self.unexpected(keyword));
-            }
+            let edit: fn(&mut Self) -> Result<Edit, Error> = match keyword.to_ascii_uppercase().as_str() {
+                "SET" => Parser::assignment,
+                "REMOVE" => |_| Ok(Edit::Update(Update::Remove)),
+                "ADD" => |parser| Ok(Edit::Update(Update::Add(parser.value()?))),
+                "DELETE" => |parser| parser.value().map(Edit::Delete),
+                _ => return Err(self.unexpected(keyword)),
+            };
+            edits.extend(self.list(|parser| Ok((parser.path()?, edit(parser)?)))?);
+        }
 
-            loop {
-                let name = self.name()?;
-                let update = match clause.as_str() {
-                    "SET" => self.expect("=").and_then(|()| self.value()).map(Update::Set)?,
-                    "ADD" => Update::Add(self.value()?),
-                    _ => Update::Remove,
-                };
-                if updates.insert(name, update).is_some() {
-                    return Err(self.invalid("Two document paths overlap with each other"));
-                }
-                if !self.accept(",") {
-                    break;
-                }
-            }
+        edits.sort_by(|a, b| a.0.cmp(&b.0));
+        self.check_distinct(edits.iter().map(|(path, _)| path)).map(|()| Action::edit(edits))
+    }
 
-            if self.peek().is_empty() {
-                return Ok(updates);
+    fn assignment(&mut self) -> Result<Edit, Error> {
+        self.expect("=")?;
+        let first = self.term(0)?;
+
+        Ok(if self.accept("+") {
+            Edit::Assign(Term::Sum(Box::new([first, self.term(0)?])))
+        } else if self.accept("-") {
+            Edit::Assign(Term::Difference(Box::new([first, self.term(0)?])))
+        } else if let Term::Value(value) = first {
+            Edit::Update(Update::Set(value))
+        } else {
+            Edit::Assign(first)
+        })
+    }
+
+    fn term(&mut self, depth: usize) -> Result<Term, Error> {
+        if depth > MAX_DEPTH {
+            return Err(self.invalid(format_args!("it has more than {MAX_DEPTH} levels of functions")));
+        }
+
+        if self.accept_call("if_not_exists") {
+            Ok(Term::IfNotExists(self.path()?, Box::new(self.last_argument(depth)?)))
+        } else if self.accept_call("list_append") {
+            Ok(Term::ListAppend(Box::new([self.term(depth + 1)?, self.last_argument(depth)?])))
+        } else if self.peek().starts_with(':') {
+            self.value().map(Term::Value)
+        } else {
+            self.path().map(Term::Path)
+        }
+    }
+
+    fn last_argument(&mut self, depth: usize) -> Result<Term, Error> {
+        self.expect(",")?;
+        let term = self.term(depth + 1)?;
+        self.expect(")").map(|()| term)
+    }
+
+    fn path(&mut self) -> Result<Path, Error> {
+        let mut path = Path::top(self.name()?);
+        while path.steps.len() < limits::MAX_DEPTH {
+            if self.accept(".") {
+                path.steps.push(Step::Name(self.name()?));
+            } else if self.accept("[") {
+                let token = self.next();
+                path.steps.push(Step::Index(token.parse().map_err(|_| self.unexpected(token))?));
+                self.expect("]")?;
+            } else {
+                return Ok(path);
             }
         }
+        Err(self.invalid(format_args!("a document path has more than {} levels", limits::MAX_DEPTH)))
     }
 
     fn name(&mut self) -> Result<String, Error> {
@@ -204,9 +326,9 @@ impl<'a> Parser<'a> {
                 let name = name.ok_or_else(|| self.undefined("name", token))?.clone();
                 self.charge(name.len()).map(|()| name)
             }
-            Some(':') => Err(self.unsupported("a value in place of an attribute")),
+
             Some(first) if first.is_ascii_alphabetic() && self.peek() == "(" => {
-                Err(self.unsupported(format_args!("the function {token:.100}")))
+                Err(self.invalid(format_args!("the function {token:.100} does not exist, or is not allowed here")))
             }
             Some(first) if first.is_ascii_alphabetic() || first == '_' => Ok(token.to_owned()),
             _ => Err(self.unexpected(token)),
@@ -215,8 +337,7 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self) -> Result<Value, Error> {
         if !self.peek().starts_with(':') {
-            self.name()?;
-            return Err(self.unsupported("an attribute in place of a value; for arithmetic, use ADD"));
+            return Err(self.unexpected(self.peek()));
         }
 
         let token = self.next();
@@ -263,13 +384,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_supported_is_named() {
+    fn an_error_names_its_cause() {
         let nested = format!("{}a = :x{}", "(".repeat(17), ")".repeat(17));
         for (text, cause) in [
-            ("a BETWEEN :x AND :x", "support BETWEEN"),
-            ("begins_with(a, :x)", "the function begins_with"),
-            ("a.b = :x", "nested attributes"),
-            ("a = b", "in place of a value"),
+            ("a BETWEEN :x OR :x", "token: \"OR\""),
+            ("ends_with(a, :x)", "the function ends_with"),
+            ("a[b] = :x", "token: \"b\""),
+            ("attribute_type(a, :x)", "one of B, BOOL"),
+            (":big IN (a, b, c)", "repeated placeholders"),
             ("a = :y", "not defined: :y"),
             ("#b = :x", "not defined: #b"),
             ("a = :x é", "token: \"é\""),
@@ -282,7 +404,7 @@ mod tests {
         }
 
         for (text, cause) in
-            [("SET a = :x + :x", "ADD"), ("SET a = :x REMOVE #a", "overlap"), ("DELETE a :x", "DELETE")]
+            [("SET a.b = :x REMOVE a", "overlap"), ("SET a = :x REMOVE #a", "overlap"), ("DELETE a", "incomplete")]
         {
             assert!(placeholders().updates(text).unwrap_err().message.contains(cause), "{text}");
         }

@@ -48,7 +48,7 @@ fn expectation(name: String, expected: ExpectedAttributeValue) -> Result<Conditi
         | ComparisonOperator::Between
         | ComparisonOperator::Contains
         | ComparisonOperator::NotContains
-        | ComparisonOperator::BeginsWith => return Err(invalid(&format!("lease tables do not support {operator}"))),
+        | ComparisonOperator::BeginsWith => return Err(invalid(&format!("{operator} needs a ConditionExpression"))),
     };
 
     match operand.filter(|_| operands.next().is_none()) {
@@ -67,7 +67,7 @@ pub fn action(updates: BTreeMap<String, AttributeValueUpdate>) -> Result<Action,
             (AttributeAction::Put, Some(value)) => Update::Set(value),
             (AttributeAction::Add, Some(value)) => Update::Add(value),
             (AttributeAction::Delete, None) => Update::Remove,
-            (AttributeAction::Delete, Some(_)) => return Err(invalid("lease tables do not support DELETE from a set")),
+            (AttributeAction::Delete, Some(_)) => return Err(invalid("DELETE from a set needs an UpdateExpression")),
             (AttributeAction::Put | AttributeAction::Add, None) => {
                 return Err(invalid("only DELETE may omit the value"));
             }

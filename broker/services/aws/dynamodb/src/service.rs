@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_aws::Error;
+use millrace_aws::{Error, Volumes};
 use millrace_frontend::cluster::{Cluster, ClusterError, put};
 use millrace_leases::limits::MAX_BATCH_BYTES;
 use millrace_leases::{Command, Outcome, PARTITION, Refusal, codec};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::{ABSENT, LEASE_TABLES_KEY};
-use millrace_metadata::features::{self, STREAM_CONSUMERS};
+use millrace_metadata::features::{self, CONFIRMED_POSITIONS, STREAM_CONSUMERS};
 use millrace_metadata::names::LEASE_TABLES;
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_wire::extensions::LeaseTablesRequest;
@@ -18,11 +18,22 @@ pub struct DynamoDb {
     cluster: Cluster,
     /// The topic is not created with fewer.
     min_replicas: i16,
+    pub(crate) volumes: Volumes,
 }
 
 impl DynamoDb {
     pub fn new(cluster: Cluster, min_replicas: i16) -> Arc<DynamoDb> {
-        Arc::new(DynamoDb { cluster, min_replicas })
+        DynamoDb::with_volumes(cluster, min_replicas, Volumes::default())
+    }
+
+    pub fn with_volumes(cluster: Cluster, min_replicas: i16, volumes: Volumes) -> Arc<DynamoDb> {
+        Arc::new(DynamoDb { cluster, min_replicas, volumes })
+    }
+
+    /// Checks that every broker knows what `millrace.version` 22 adds to tables and commands.
+    pub(crate) fn require_level(&self, what: &str) -> Result<(), Error> {
+        features::require(&self.cluster.image(), CONFIRMED_POSITIONS, what)
+            .map_err(|error| Error::validation(error.message))
     }
 
     pub(crate) async fn run(&self, command: &Command) -> Result<Outcome, Error> {
@@ -31,6 +42,9 @@ impl DynamoDb {
 
     /// Waits out a leader election.
     pub(crate) async fn try_run(&self, command: &Command) -> Result<Result<Outcome, Refusal>, Error> {
+        if command.has_paths_or_sort_keys() {
+            self.require_level("Sort keys, nested attributes and functions")?;
+        }
         if self.cluster.image().lease_topic().is_none() && self.cluster.current_image().await.lease_topic().is_none() {
             match command {
                 Command::CreateTable { .. } => self.create_topic().await?,
@@ -135,6 +149,10 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
         | Refusal::ItemTooLarge
         | Refusal::BatchTooLarge(_)
         | Refusal::TableFull(_)
+        | Refusal::InvalidPath
+        | Refusal::MissingOperand
+        | Refusal::OperandType
+        | Refusal::TooDeep
         | Refusal::StorageFull => "ValidationException",
     };
     Error::new(code, refusal.to_string())

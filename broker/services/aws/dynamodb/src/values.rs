@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_aws::{Blob, Error};
 use millrace_aws_model::dynamodb::AttributeValue;
-use millrace_leases::{EncodedItem, Item, NumberError, Value};
-
-/// DynamoDB's limit for lists and maps.
-const MAX_DEPTH: usize = 32;
+use millrace_leases::limits::MAX_DEPTH;
+use millrace_leases::{EncodedItem, Item, NumberError, Projection, Value};
 
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
@@ -71,6 +69,13 @@ pub fn decode(item: &EncodedItem) -> Result<Item, Error> {
 
 pub fn attributes(item: Item) -> Attributes {
     item.into_iter().map(|(name, value)| (name, attribute(value))).collect()
+}
+
+pub fn projected(item: Item, projection: Option<&Projection>) -> Attributes {
+    attributes(match projection {
+        Some(projection) => projection.apply(item),
+        None => item,
+    })
 }
 
 fn attribute(value: Value) -> AttributeValue {

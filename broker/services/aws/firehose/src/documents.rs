@@ -14,7 +14,9 @@ use millrace_aws_model::firehose::{
     DeliveryStreamEncryptionConfigurationInput, DeliveryStreamType, DirectPutSourceConfiguration,
     KinesisStreamSourceConfiguration, MskSourceConfiguration,
 };
+use millrace_client::position::Position;
 use millrace_delivery::failure::LastError;
+use millrace_delivery::positions::Epochs;
 use millrace_delivery::tenure::Owner;
 use millrace_metadata::document::{
     FIREHOSE_KEY_PREFIX, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX,
@@ -125,6 +127,15 @@ pub struct Range {
     pub partition: i32,
     pub from: i64,
     pub to: i64,
+    /// Of the leader whose log had them. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<i32>,
+}
+
+impl Range {
+    pub fn end(&self) -> Position {
+        Position { offset: self.to, epoch: self.epoch }
+    }
 }
 
 /// The records of one buffer, by reference.
@@ -164,17 +175,30 @@ pub struct Plan {
 }
 
 /// Only the owner changes it, until another broker takes over. The document's version then fences the former owner.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Progress {
     pub stream_id: String,
     pub owner: Option<Owner>,
     /// The first undelivered offset of each source partition. It is 0 for a partition that is not listed.
     pub offsets: BTreeMap<i32, i64>,
+    #[serde(default, skip_serializing_if = "Epochs::is_empty")]
+    pub epochs: Epochs,
     pub plan: Option<Plan>,
     pub error: Option<LastError>,
 }
 
 impl Progress {
+    pub fn positions(&self) -> BTreeMap<i32, Position> {
+        self.offsets.iter().map(|(&partition, &offset)| (partition, self.epochs.position(partition, offset))).collect()
+    }
+
+    pub fn set_positions(&mut self, positions: impl IntoIterator<Item = (i32, Position)>) {
+        for (partition, position) in positions {
+            self.offsets.insert(partition, position.offset);
+            self.epochs.set(partition, position.epoch);
+        }
+    }
+
     /// The undelivered offsets, given the end offsets of the partitions.
     pub fn lag(&self, ends: &BTreeMap<i32, i64>) -> i64 {
         ends.iter().map(|(partition, end)| (end - self.offsets.get(partition).unwrap_or(&0)).max(0)).sum()

@@ -15,6 +15,7 @@ const EXTERNAL_SHARES: usize = 3;
 const SLOW_AFTER: Duration = Duration::from_secs(5);
 /// How long a reservation waits before it evicts slow peers.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
+const LONG_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pool {
@@ -66,8 +67,18 @@ impl Memory {
         (self.local_permits + self.share_permits * EXTERNAL_SHARES - free) * PERMIT_BYTES
     }
 
-    /// Reserves `bytes`, or the pool's limit if that is smaller.
-    pub async fn reserve(&self, pool: Pool, bytes: usize) -> Reservation<'_> {
+    /// Reserves `bytes`, or the pool's limit if that is smaller. A long wait is logged.
+    pub async fn reserve(&self, delivery_stream: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
+        let mut reservation = pin!(self.acquire(pool, bytes));
+        if let Ok(reservation) = timeout(LONG_WAIT, &mut reservation).await {
+            return reservation;
+        }
+
+        tracing::warn!(delivery_stream, bytes, "a delivery waits for memory; raise aws.firehose.memory.bytes");
+        reservation.await
+    }
+
+    async fn acquire(&self, pool: Pool, bytes: usize) -> Reservation<'_> {
         let permits = bytes.min(self.limit(pool)).div_ceil(PERMIT_BYTES) as u32;
         let slow = if pool == Pool::Slow { self.slow.acquire_many(permits).await.ok() } else { None };
 

@@ -27,12 +27,20 @@ pub struct Origin {
     /// ms since 1970.
     #[prost(int64, tag = "5")]
     pub arrival: i64,
+    /// The leader epoch of the record's batch. From `millrace.version` 22 on.
+    #[prost(int32, optional, tag = "6")]
+    pub epoch: Option<i32>,
 }
 
 impl Origin {
-    /// Unique within a delivery stream, and the same on every attempt.
+    /// Unique within a delivery stream, and the same on every attempt. After a truncation, only the epoch tells a
+    /// record from the one that had its offset.
     pub fn id(&self) -> String {
-        format!("{}.{}.{}.{}", self.partition, self.offset, self.subsequence, self.part)
+        let Origin { partition, offset, subsequence, part, .. } = self;
+        match self.epoch {
+            None | Some(0) => format!("{partition}.{offset}.{subsequence}.{part}"),
+            Some(epoch) => format!("{partition}.{offset}.{subsequence}.{part}.{epoch}"),
+        }
     }
 }
 
@@ -118,6 +126,8 @@ pub enum Processed {
     Failed(Record),
     /// The error record of one that its schema does not decode.
     Unconverted(Record),
+    /// The error record of one that `Decompression` cannot read.
+    Undecompressed(Record),
 }
 
 pub fn now_ms() -> i64 {

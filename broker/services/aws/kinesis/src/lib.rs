@@ -2,6 +2,9 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api;
+mod boundaries;
+mod compat;
+mod history;
 mod maintenance;
 mod operations;
 mod plan;

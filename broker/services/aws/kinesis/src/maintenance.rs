@@ -1,4 +1,4 @@
-//! Background work: finishes interrupted resharding, and scales on-demand streams.
+//! Background work: finishes interrupted resharding, stores horizons, and scales on-demand streams.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use millrace_frontend::cluster::ClusterError;
 
 use crate::service::{Kinesis, View};
 use crate::stream::State;
-use crate::{plan, reshard};
+use crate::{history, plan, reshard};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A younger shard of an on-demand stream is not split, so that a single burst does not multiply the shards.
@@ -35,7 +35,8 @@ impl Kinesis {
                     self.forget_deleted(&image);
                     for view in self.all(&image) {
                         let splits = tidy(&view);
-                        if (!view.pending.is_empty() || !splits.is_empty()) && busy.insert(view.topic.id) {
+                        let has_work = !view.pending.is_empty() || !splits.is_empty() || history::is_outdated(&view);
+                        if has_work && busy.insert(view.topic.id) {
                             tasks.push(advance(&self, view, splits));
                         }
                     }
@@ -63,12 +64,17 @@ fn tidy(view: &View) -> Vec<u128> {
 
 async fn advance(kinesis: &Kinesis, view: View, splits: Vec<u128>) -> millrace_metadata::TopicId {
     let stream = view.name();
-    if !view.pending.is_empty() {
+    if history::is_outdated(&view) {
+        match history::update(&view).await {
+            Ok(()) | Err(ClusterError::Conflict) => {}
+            Err(error) => tracing::warn!(stream, %error, "failed to store a stream's horizon; retrying"),
+        }
+    } else if !view.pending.is_empty() {
         match reshard::finish(kinesis, &view).await {
             Ok(()) | Err(ClusterError::Conflict) => {}
             Err(error) => tracing::warn!(stream, %error, "failed to finish resharding; retrying"),
         }
-    } else if view.open_shards().len() + splits.len() <= MAX_ON_DEMAND_SHARDS {
+    } else if !splits.is_empty() && view.open_shards().len() + splits.len() <= MAX_ON_DEMAND_SHARDS {
         let resharding = reshard::reshard(kinesis, stream, |now| {
             if now.parsed.version == view.parsed.version {
                 Ok(plan::boundaries(now).into_iter().chain(splits.iter().copied()).collect())

@@ -1,5 +1,6 @@
 //! Positions in a shard, and reading from them. GetRecords and SubscribeToShard share it.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use md5::{Digest, Md5};
@@ -7,11 +8,13 @@ use millrace_aws::{Blob, Error, Timestamp};
 use millrace_aws_model::kinesis::{Record, ShardIteratorType, StartingPosition};
 use millrace_aws_model::{ResponseBlob, SmallText};
 use millrace_client::leader::{Fetched, Read};
+use millrace_client::position::{BatchEpochs, Position};
 use millrace_frontend::cluster::{ClusterError, Route};
+use millrace_security::LogRateLimit;
 use serde::{Deserialize, Serialize};
 
 use crate::service::{Kinesis, View};
-use crate::stream::{MAX_RECORD_BYTES, Shard, ShardId, State};
+use crate::stream::{FINAL_EPOCH, MAX_RECORD_BYTES, Shard, ShardId, State};
 
 const MAX_KEY_CHARS: usize = 256;
 /// Records per response.
@@ -29,11 +32,14 @@ pub struct Cursor {
     pub created_ms: i64,
     pub shard: u32,
     pub offset: i64,
+    /// See [`Position::epoch`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<i32>,
 }
 
 #[derive(Clone, Copy)]
 enum Start {
-    Offset(i64),
+    At(Position),
     Time(i64),
     Latest,
 }
@@ -52,6 +58,15 @@ pub struct Page {
     pub has_more: bool,
     /// Whether the shard is closed and read to its end.
     pub is_last: bool,
+    /// Its sequence number lies between those of the last record and the next.
+    pub continuation: Position,
+}
+
+/// The result of one fetch.
+struct Batches {
+    fetched: Fetched,
+    epochs: BatchEpochs,
+    leader_epoch: Option<i32>,
 }
 
 impl Page {
@@ -80,10 +95,7 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
             Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
         }
         (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
-            let number = view.parse_sequence(shard.id, text);
-            let offset = number.map(|number| number.offset(position.kind == AfterSequenceNumber));
-            let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
-            offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
+            position_of(view, shard, text, position.kind == AfterSequenceNumber).map(Start::At).ok_or_else(|| {
                 let id = ShardId(shard.id);
                 let name = view.name();
                 Error::invalid_argument(format!("The sequence number {text} does not come from {id} of stream {name}."))
@@ -95,6 +107,16 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
     }
 }
 
+/// A truncation can move the shard's boundaries, so a number outside them is invalid only without a history.
+fn position_of(view: &View, shard: &Shard, text: &str, is_after: bool) -> Option<Position> {
+    let number = view.parse_sequence(shard.id, text)?;
+    let offset = number.offset(is_after);
+    let epoch = number.epoch().or(shard.last_plain_epoch).filter(|epoch| *epoch != FINAL_EPOCH);
+
+    let is_inside = (shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX)).contains(&offset);
+    (is_inside || view.history.is_some()).then_some(Position { offset, epoch })
+}
+
 impl Cursor {
     pub async fn at(
         kinesis: &Kinesis,
@@ -103,8 +125,17 @@ impl Cursor {
         position: &StartingPosition,
     ) -> Result<Cursor, Error> {
         let start = start_of(position, view, view.retained(shard)?)?;
-        let mut cursor =
-            Cursor { stream: view.name().to_owned(), created_ms: view.created_ms, shard: shard.0, offset: 0 };
+        let mut cursor = Cursor {
+            stream: view.name().to_owned(),
+            created_ms: view.created_ms,
+            shard: shard.0,
+            offset: 0,
+            epoch: None,
+        };
+        if let Start::At(position) = start {
+            cursor.epoch = position.epoch;
+        }
+
         let mut retries = kinesis.cluster.retries();
 
         loop {
@@ -116,8 +147,8 @@ impl Cursor {
                         "The sequence number is beyond the last record of {shard}."
                     )));
                 }
-                offset => {
-                    cursor.offset = offset?;
+                found => {
+                    Position { offset: cursor.offset, epoch: cursor.epoch } = found?;
                     return Ok(cursor);
                 }
             }
@@ -130,11 +161,15 @@ impl Cursor {
     }
 
     fn check_shard(&self, view: &View) -> Result<(), Error> {
-        if view.created_ms == self.created_ms {
-            view.retained(ShardId(self.shard)).map(drop)
-        } else {
-            Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream)))
+        if view.created_ms != self.created_ms {
+            return Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream)));
         }
+
+        let id = ShardId(self.shard);
+        if view.retained(id)?.partition.is_some_and(|partition| self.epoch > view.route(partition).epoch()) {
+            return Err(Error::invalid_argument(format!("The position is beyond the last record of {id}.")));
+        }
+        Ok(())
     }
 
     /// Adds the next records to `page`, up to `limit` in all, and advances. Returns the view that it used. Cancel safe.
@@ -150,7 +185,7 @@ impl Cursor {
         loop {
             let view = self.view(kinesis).await?;
             let shard = view.retained(ShardId(self.shard))?;
-            match fetch(&view, shard, Read { from: self.offset.max(shard.first_offset), max_bytes, wait }).await {
+            match fetch(&view, shard, self.epoch, Read { from: self.offset, max_bytes, wait }).await {
                 Err(ClusterError::Retriable(_)) if retries.wait().await => {}
                 fetched => {
                     self.advance(&view, shard, fetched?, page, limit);
@@ -160,7 +195,8 @@ impl Cursor {
         }
     }
 
-    fn advance(&mut self, view: &View, shard: &Shard, fetched: Fetched, page: &mut Page, limit: usize) {
+    fn advance(&mut self, view: &View, shard: &Shard, batches: Batches, page: &mut Page, limit: usize) {
+        let Batches { fetched, epochs, leader_epoch } = batches;
         let encryption = view.encryption_type();
         let end = shard.end_offset().unwrap_or(i64::MAX);
         self.offset = fetched.next_offset.min(end);
@@ -176,7 +212,7 @@ impl Cursor {
 
             page.bytes = bytes;
             page.records.push(Record {
-                sequence_number: SmallText::new(view.sequence_of(shard.id, record.offset)),
+                sequence_number: SmallText::new(view.sequence_of(shard.id, epochs.position(record.offset))),
                 approximate_arrival_timestamp: Timestamp(record.timestamp),
                 data: ResponseBlob(Blob(data)),
                 partition_key: key,
@@ -184,6 +220,9 @@ impl Cursor {
             });
         }
 
+        self.epoch = leader_epoch;
+        page.continuation =
+            Position { offset: self.offset, epoch: epochs.position(self.offset).epoch.or(leader_epoch) };
         page.has_more = self.offset < fetched.end_offset.min(end);
         page.is_last = self.offset >= end;
     }
@@ -203,18 +242,40 @@ pub fn hash_key(partition_key: &[u8]) -> u128 {
 }
 
 /// `None` for a shard without records.
-fn route(view: &View, shard: &Shard) -> Result<Option<Route>, ClusterError> {
-    match shard.state {
-        State::Closing => Err(ClusterError::Retriable(format!("{} is being split or merged", ShardId(shard.id)))),
-        State::Open | State::Closed { .. } => Ok(shard.partition.map(|partition| view.route(partition))),
+async fn route(view: &View, shard: &Shard) -> Result<Option<Route>, ClusterError> {
+    if shard.state == State::Closing {
+        return Err(ClusterError::Retriable(format!("{} is being split or merged", ShardId(shard.id))));
     }
+
+    let Some(partition) = shard.partition else { return Ok(None) };
+    view.confirmed_route(partition).await.map(Some)
 }
 
-async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, ClusterError> {
-    let Some(route) = route(view, shard)? else { return Ok(shard.first_offset) };
+/// The offset in the shard at which a reader continues. After a truncation, that is where the histories diverge.
+async fn confirm(view: &View, shard: &Shard, route: &Route, position: Position) -> Result<i64, ClusterError> {
+    static LOG_LIMIT: LazyLock<LogRateLimit> = LazyLock::new(LogRateLimit::new);
+
+    let offset = route.confirm(position).await?.offset.max(shard.first_offset);
+    if offset < position.offset && LOG_LIMIT.allows() {
+        let shard = ShardId(shard.id);
+        tracing::warn!(stream = view.name(), %shard, from = position.offset, offset, "a reader continues at a truncation");
+    }
+    Ok(offset.min(shard.end_offset().unwrap_or(i64::MAX)))
+}
+
+async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<Position, ClusterError> {
+    let Some(route) = route(view, shard).await? else {
+        return Ok(Position { offset: shard.first_offset, epoch: None });
+    };
+
     let offset = match start {
-        Start::Offset(offset) if offset > shard_end(shard, &route).await? => return Err(ClusterError::OutOfRange),
-        Start::Offset(offset) => offset,
+        Start::At(position) => {
+            let offset = confirm(view, shard, &route, position).await?;
+            if offset > shard_end(shard, &route).await? {
+                return Err(ClusterError::OutOfRange);
+            }
+            offset
+        }
         Start::Latest => shard_end(shard, &route).await?,
         Start::Time(ms) if ms.max(view.horizon_ms()) < view.created_ms => shard.first_offset,
         Start::Time(ms) => {
@@ -227,22 +288,39 @@ async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, Cluste
         }
     };
 
-    Ok(offset.max(shard.first_offset))
+    Ok(route.position(offset.max(shard.first_offset)))
 }
 
 async fn shard_end(shard: &Shard, route: &Route) -> Result<i64, ClusterError> {
     if let Some(end) = shard.end_offset() { Ok(end) } else { route.end().await }
 }
 
-async fn fetch(view: &View, shard: &Shard, read: Read) -> Result<Fetched, ClusterError> {
-    let end = shard.end_offset().unwrap_or(i64::MAX);
-    let Some(route) = route(view, shard)?.filter(|_| read.from < end) else {
-        return Ok(Fetched::at_end(end));
+/// `epoch` belongs to `read.from`.
+async fn fetch(view: &View, shard: &Shard, epoch: Option<i32>, mut read: Read) -> Result<Batches, ClusterError> {
+    let Some(route) = route(view, shard).await? else {
+        let fetched = Fetched::at_end(shard.end_offset().unwrap_or(i64::MAX));
+        return Ok(Batches { fetched, epochs: BatchEpochs::default(), leader_epoch: None });
     };
 
-    match (route.read_retained(read).await?, shard.end_offset()) {
-        (Some(fetched), _) => Ok(fetched),
-        (None, Some(end)) => Ok(Fetched::at_end(end)),
-        (None, None) => route.end().await.map(Fetched::at_end),
+    read.from = confirm(view, shard, &route, Position { offset: read.from, epoch }).await?;
+    let batches = fetch_stored(shard, &route, read).await?;
+
+    // Retention deletes expired records only some time later.
+    let horizon_ms = view.horizon_ms();
+    if batches.fetched.records.first().is_none_or(|first| first.timestamp >= horizon_ms) {
+        return Ok(batches);
     }
+    read.from = read.from.max(resolve(view, shard, Start::Time(horizon_ms)).await?.offset);
+    fetch_stored(shard, &route, read).await
+}
+
+async fn fetch_stored(shard: &Shard, route: &Route, read: Read) -> Result<Batches, ClusterError> {
+    let has_records = shard.end_offset().is_none_or(|end| read.from < end);
+    let found = if has_records { route.read_retained_with_epochs(read).await? } else { None };
+
+    let (fetched, epochs) = match found {
+        Some(found) => found,
+        None => (Fetched::at_end(shard_end(shard, route).await?), BatchEpochs::default()),
+    };
+    Ok(Batches { fetched, epochs, leader_epoch: route.epoch() })
 }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use millrace_aws::{Error, Timestamp};
+use millrace_client::position::Position;
 use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::command::Layout;
 
-use crate::plan;
 use crate::service::{Kinesis, View};
 use crate::stream::{MAX_SHARDS, Stream};
+use crate::{boundaries, plan};
 
 /// Partitions whose ends are queried at once.
 const CONCURRENCY: usize = 32;
@@ -63,14 +64,33 @@ pub async fn finish(kinesis: &Kinesis, view: &View) -> Result<(), ClusterError> 
         return Ok(());
     }
     let ends = stream::iter(plan::closing_partitions(view)).map(|partition| committed_end(kinesis, view, partition));
-    let ends: Vec<(i32, i64)> = ends.buffer_unordered(CONCURRENCY).try_collect().await?;
+    let ends: Vec<End> = ends.buffer_unordered(CONCURRENCY).try_collect().await?;
+
     let mut stream = Stream::clone(view);
-    plan::finish(&mut stream, &ends, Timestamp::now().0, view.horizon_ms());
+    for End { partition, position, previous } in &ends {
+        if let Some(previous) = previous {
+            boundaries::truncate(&mut stream, *partition, previous.offset);
+        }
+        if let Some((history, epoch)) = stream.history.as_mut().zip(position.epoch) {
+            history.end_epochs.insert(*partition, epoch);
+        }
+    }
+
+    let offsets: Vec<_> = ends.iter().map(|end| (end.partition, end.position.offset)).collect();
+    plan::finish(&mut stream, &offsets, Timestamp::now().0, view.horizon_ms());
     view.store(&stream, Some(stream.layout())).await
 }
 
+/// Of a closing shard.
+struct End {
+    partition: i32,
+    position: Position,
+    /// Where the partition's last closed shard ends in the same log.
+    previous: Option<Position>,
+}
+
 /// The log end offset in an epoch after the fence, once it is committed. No record of the closing shard can follow it.
-async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result<(i32, i64), ClusterError> {
+async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result<End, ClusterError> {
     let mut retries = kinesis.cluster.retries();
     let mut known = None;
     loop {
@@ -84,7 +104,11 @@ async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result
                 _ => known.insert((epoch, route.log_end().await?)).1,
             };
             if route.end().await? >= end {
-                Ok((partition, end))
+                let previous = match boundaries::last_boundary(view, partition) {
+                    Some(last) => Some(route.confirm(last).await?),
+                    None => None,
+                };
+                Ok(End { partition, position: route.position(end), previous })
             } else {
                 Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records")))
             }

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use millrace_aws::{Error, Timestamp, Volumes};
 use millrace_aws_model::kinesis::EncryptionType;
-use millrace_frontend::cluster::{self, Cluster, ClusterError, RETENTION_CONFIG, Route};
+use millrace_frontend::cluster::{self, Cluster, ClusterError, Route};
 use millrace_http::Budget;
 use millrace_metadata::command::Layout;
+use millrace_metadata::document::Document;
 use millrace_metadata::features::{self, KEYS_AND_POLICIES};
 use millrace_metadata::{Image, TopicImage};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key};
+use crate::boundaries::Boundaries;
+use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key, retention_ms};
 use crate::subscriptions::Subscriptions;
 use crate::traffic::{Counters, Traffic};
 
@@ -42,6 +44,7 @@ pub struct Parsed {
     pub stream: Stream,
     /// The lowest hash key and the id of each open shard, sorted.
     by_hash: Vec<(u128, u32)>,
+    boundaries: Boundaries,
     pub local: Arc<Local>,
 }
 
@@ -91,7 +94,7 @@ impl View {
 
     /// Older records have expired.
     pub fn horizon_ms(&self) -> i64 {
-        self.retention_ms.map_or(0, |retention| Timestamp::now().0.saturating_sub(retention))
+        self.horizon_at(Timestamp::now().0, self.retention_ms)
     }
 
     pub fn shard_of(&self, hash: u128) -> Option<&Shard> {
@@ -107,6 +110,12 @@ impl View {
 
     pub fn route(&self, partition: i32) -> Route {
         self.cluster.route(&self.topic, partition)
+    }
+
+    /// A route in whose log the offsets of this view's shards hold.
+    pub async fn confirmed_route(&self, partition: i32) -> Result<Route, ClusterError> {
+        let route = self.route(partition);
+        self.parsed.boundaries.confirm(&self.cluster, self, partition, &route).await.map(|()| route)
     }
 
     pub fn traffic<T>(&self, shard: u32, access: impl FnOnce(&mut Traffic) -> T) -> T {
@@ -156,24 +165,29 @@ impl Kinesis {
         let cached = self.parsed.lock().get(name).cloned();
         let parsed = match cached {
             Some(cached) if cached.version == document.version => cached,
-            _ => self.cache(name, document.version, cluster::parse(document)?),
+            _ => self.cache(name, document, cluster::parse(document)?),
         };
-        let retention = image.topic_config(name).and_then(|config| config.get(RETENTION_CONFIG)?.trim().parse().ok());
         Ok(View {
             parsed,
             topic: topic.clone(),
-            retention_ms: retention.filter(|ms| *ms >= 0),
+            retention_ms: retention_ms(image, name),
             volumes: self.volumes,
             cluster: self.cluster.clone(),
         })
     }
 
-    fn cache(&self, name: &str, version: u64, stream: Stream) -> Arc<Parsed> {
+    fn cache(&self, name: &str, document: &Document, stream: Stream) -> Arc<Parsed> {
         let by_hash = stream.open_shards().iter().map(|shard| (shard.low, shard.id)).collect();
         let mut all = self.parsed.lock();
         let previous = all.get(name).filter(|previous| previous.stream.created_ms == stream.created_ms);
         let local = previous.map(|previous| previous.local.clone()).unwrap_or_default();
-        let parsed = Arc::new(Parsed { version, stream, by_hash, local });
+        let parsed = Arc::new(Parsed {
+            version: document.version,
+            stream,
+            by_hash,
+            boundaries: Boundaries::of(document),
+            local,
+        });
         all.insert(name.to_owned(), parsed.clone());
         parsed
     }

@@ -2,16 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_frontend::cluster::parse;
+use millrace_aws::Timestamp;
+use millrace_client::position::Position;
+use millrace_frontend::cluster::{Cluster, ClusterError, Route, parse};
 use millrace_metadata::{Image, TopicImage};
 
+use crate::boundaries::Boundaries;
 use crate::sequence::SequenceNumber;
-use crate::stream::{KEY_PREFIX, Shard, ShardId, State, Stream, document_key};
+use crate::stream::{KEY_PREFIX, Shard, ShardId, State, Stream, document_key, retention_ms};
 
 pub struct Shards {
     stream: Stream,
     /// The ids of each partition's shards, in order.
     by_partition: BTreeMap<i32, Vec<u32>>,
+    boundaries: Boundaries,
 }
 
 /// The offsets of one shard.
@@ -37,7 +41,8 @@ impl Shards {
     /// `None` unless the topic stores a stream.
     pub fn of(image: &Image, topic: &TopicImage) -> Option<Shards> {
         let document = image.documents().get(&document_key(&topic.name))?;
-        parse(document).ok().filter(|_| document.topic == Some(topic.id)).map(Shards::new)
+        let stream = parse(document).ok().filter(|_| document.topic == Some(topic.id))?;
+        Some(Shards { boundaries: Boundaries::of(document), ..Shards::new(stream) })
     }
 
     /// Of every stream, with its name.
@@ -53,7 +58,7 @@ impl Shards {
                 by_partition.entry(partition).or_default().push(shard.id);
             }
         }
-        Shards { stream, by_partition }
+        Shards { stream, by_partition, boundaries: Boundaries::default() }
     }
 
     fn in_partition(&self, partition: i32) -> impl DoubleEndedIterator<Item = &Shard> {
@@ -61,13 +66,24 @@ impl Shards {
     }
 
     /// The shard id and the sequence number of a record.
-    pub fn locate(&self, partition: i32, offset: i64) -> Option<(String, String)> {
-        let id = ShardId(self.in_partition(partition).rfind(|shard| shard.first_offset <= offset)?.id);
-        Some((id.to_string(), self.sequence_of(id, offset).to_string()))
+    pub fn locate_record(&self, partition: i32, record: Position) -> Option<(String, String)> {
+        let id = ShardId(self.in_partition(partition).rfind(|shard| shard.first_offset <= record.offset)?.id);
+        Some((id.to_string(), self.sequence_at(id, record).to_string()))
     }
 
-    pub fn sequence_of(&self, shard: ShardId, offset: i64) -> SequenceNumber {
-        self.stream.sequence_of(shard.0, offset)
+    /// `record` has the epoch of the record's batch.
+    pub fn sequence_at(&self, shard: ShardId, record: Position) -> SequenceNumber {
+        self.stream.sequence_of(shard.0, record)
+    }
+
+    /// For the result of [`Shards::of`]. It must succeed before the partition's runs are used with `route`.
+    pub async fn confirm(&self, cluster: &Cluster, partition: i32, route: &Route) -> Result<(), ClusterError> {
+        self.boundaries.confirm(cluster, &self.stream, partition, route).await
+    }
+
+    /// Older records of the stream `name` have expired.
+    pub fn horizon_ms(&self, image: &Image, name: &str) -> i64 {
+        self.stream.horizon_at(Timestamp::now().0, retention_ms(image, name))
     }
 
     /// `None` unless the text is a sequence number of this shard.

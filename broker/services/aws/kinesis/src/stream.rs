@@ -5,6 +5,9 @@ use std::fmt;
 
 use millrace_aws::tags::Tags;
 use millrace_aws_model::kinesis::StreamStatus;
+use millrace_client::position::Position;
+use millrace_frontend::cluster::RETENTION_CONFIG;
+use millrace_metadata::Image;
 use millrace_metadata::command::Layout;
 use millrace_metadata::document::OpenShard;
 use serde::{Deserialize, Serialize};
@@ -19,9 +22,17 @@ pub const MAX_SHARDS: usize = 10_000;
 
 pub const DEFAULT_MAX_RECORD_KIB: usize = 1024;
 
+/// Above every leader epoch. The ending sequence number of a shard has it.
+pub const FINAL_EPOCH: i32 = i32::MAX;
+
 /// The key of a stream's document.
 pub fn document_key(name: &str) -> String {
     format!("{KEY_PREFIX}{name}")
+}
+
+/// `None` if a Kafka client has removed the limit.
+pub fn retention_ms(image: &Image, name: &str) -> Option<i64> {
+    image.topic_config(name)?.get(RETENTION_CONFIG)?.trim().parse().ok().filter(|ms| *ms >= 0)
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -47,6 +58,20 @@ pub struct Stream {
     /// Part of the sequence numbers of a stream that was created at `millrace.version` 14 or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence_tag: Option<u16>,
+    /// From `millrace.version` 22 on. Sequence numbers then have leader epochs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<History>,
+}
+
+/// What keeps a truncation and a longer retention from changing the past.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct History {
+    /// By partition: the leader epoch of its entry in [`Stream::partition_ends`].
+    pub end_epochs: BTreeMap<i32, i32>,
+    /// The topic's retention when `expired_ms` was stored.
+    pub retention_ms: Option<i64>,
+    /// Older records have expired under an earlier retention.
+    pub expired_ms: i64,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -70,6 +95,9 @@ pub struct Shard {
     pub first_offset: i64,
     pub opened_ms: i64,
     pub state: State,
+    /// Of a shard from before [`Stream::history`]: the last leader epoch whose records have sequence numbers without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_plain_epoch: Option<i32>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,17 +140,34 @@ impl Stream {
         if self.pending.is_empty() { StreamStatus::Active } else { StreamStatus::Updating }
     }
 
-    pub fn sequence_before(&self, shard: u32, offset: i64) -> SequenceNumber {
-        SequenceNumber::before(self.created_ms, shard, offset).tagged(self.sequence_tag.unwrap_or(0))
+    pub fn sequence_before(&self, shard: u32, position: Position) -> SequenceNumber {
+        self.qualify(SequenceNumber::before(self.created_ms, shard, position.offset), shard, position.epoch)
     }
 
-    pub fn sequence_of(&self, shard: u32, offset: i64) -> SequenceNumber {
-        SequenceNumber::of_record(self.created_ms, shard, offset).tagged(self.sequence_tag.unwrap_or(0))
+    /// `record` has the epoch of the record's batch.
+    pub fn sequence_of(&self, shard: u32, record: Position) -> SequenceNumber {
+        self.qualify(SequenceNumber::of_record(self.created_ms, shard, record.offset), shard, record.epoch)
+    }
+
+    fn qualify(&self, number: SequenceNumber, shard: u32, epoch: Option<i32>) -> SequenceNumber {
+        let has_epoch = self.history.is_some() && epoch > self.shard(shard).and_then(|shard| shard.last_plain_epoch);
+        number.tagged(self.sequence_tag.unwrap_or(0)).in_epoch(epoch.filter(|_| has_epoch))
     }
 
     /// `None` unless the text is a sequence number of this shard.
     pub fn parse_sequence(&self, shard: u32, text: &str) -> Option<SequenceNumber> {
-        SequenceNumber::parse(text).filter(|number| number.shares_shard_with(self.sequence_before(shard, 0)))
+        let own = self.sequence_before(shard, Position::default());
+        SequenceNumber::parse(text).filter(|number| number.shares_shard_with(own))
+    }
+
+    /// Older records have expired. A longer `retention_ms` of the topic applies only once the horizon is stored.
+    pub fn horizon_at(&self, now_ms: i64, retention_ms: Option<i64>) -> i64 {
+        let history = self.history.as_ref();
+        let shortest = retention_ms.into_iter().chain(history.and_then(|history| history.retention_ms)).min();
+        // A horizon in the future comes from a wrong clock.
+        let stored = history.map(|history| history.expired_ms).filter(|expired_ms| *expired_ms <= now_ms);
+
+        shortest.map_or(0, |retention| now_ms.saturating_sub(retention)).max(stored.unwrap_or(0))
     }
 
     /// The topic's partitions. A pending shard's partition is already open for Kafka producers.

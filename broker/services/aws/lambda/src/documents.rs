@@ -10,8 +10,10 @@ use std::sync::Arc;
 
 use millrace_aws::tags::Tags;
 use millrace_aws_model::lambda::EventSourceMappingConfiguration;
+use millrace_client::position::Position;
 use millrace_delivery::failure::LastError;
 use millrace_delivery::function::Function;
+use millrace_delivery::positions::Epochs;
 use millrace_delivery::tenure::Owner;
 use millrace_metadata::document::{MAPPING_KEY_PREFIX, MAPPING_PROGRESS_PREFIX};
 use millrace_metadata::{Image, TopicImage};
@@ -35,6 +37,9 @@ pub struct Mapping {
     /// The id of the topic to read. Another topic of the same name is not the source.
     pub topic: String,
     pub tags: Tags,
+    /// The principal whom the memory is charged to. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 impl Mapping {
@@ -78,6 +83,8 @@ pub struct Progress {
     pub owner: Option<Owner>,
     /// The first offset of each partition that a new owner must deliver. It is 0 for a partition that is not listed.
     pub offsets: BTreeMap<i32, i64>,
+    #[serde(default, skip_serializing_if = "Epochs::is_empty")]
+    pub epochs: Epochs,
     pub has_succeeded: bool,
     pub error: Option<LastError>,
 }
@@ -85,6 +92,15 @@ pub struct Progress {
 impl Progress {
     pub fn offset(&self, partition: i32) -> i64 {
         self.offsets.get(&partition).copied().unwrap_or(0)
+    }
+
+    pub fn position(&self, partition: i32) -> Position {
+        self.epochs.position(partition, self.offset(partition))
+    }
+
+    pub fn set_position(&mut self, partition: i32, position: Position) {
+        self.offsets.insert(partition, position.offset);
+        self.epochs.set(partition, position.epoch);
     }
 }
 

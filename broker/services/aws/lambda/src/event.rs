@@ -7,7 +7,8 @@ use bytes::Bytes;
 use millrace_aws::{Blob, Encoding, IsoTimestamp, Timestamp};
 use millrace_aws_model::SmallText;
 use millrace_client::Record;
-use millrace_delivery::kpl::{self, UserRecord};
+use millrace_client::position::BatchEpochs;
+use millrace_delivery::kpl::{Aggregate, UserRecord};
 use millrace_kinesis::{ShardId, Shards, partition_key};
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -29,6 +30,7 @@ pub struct Origin {
     pub topic: Arc<str>,
     pub partition: i32,
     pub kind: Kind,
+    pub epochs: BatchEpochs,
 }
 
 pub enum Kind {
@@ -149,7 +151,7 @@ impl Origin {
                 let region = arn.next().unwrap_or_default();
                 let identity = format!("arn:aws:iam::{}:role/millrace", arn.next().unwrap_or_default());
                 let record = |record: &&Record| {
-                    let kinesis = stream_data(shards, *shard, record);
+                    let kinesis = stream_data(shards, *shard, &self.epochs, record);
                     StreamRecord {
                         event_id: format!("{shard}:{}", &*kinesis.sequence_number),
                         kinesis,
@@ -196,14 +198,18 @@ impl Origin {
         }
     }
 
-    /// Whether the record matches one of the patterns. An aggregate does if one of its records does.
+    /// Whether the record matches one of the patterns. An aggregate does if one of its records does, or if it has too
+    /// many to compare.
     pub fn matches(&self, record: &Record, patterns: &[Pattern]) -> bool {
         let data = record.value.as_ref().filter(|_| matches!(self.kind, Kind::Stream(..)));
-        let Some(unpacked) = data.and_then(kpl::deaggregate) else { return self.matches_alone(record, patterns) };
+        let Some(mut aggregate) = data.and_then(Aggregate::parse) else { return self.matches_alone(record, patterns) };
 
-        let as_record =
-            |UserRecord { key, data }| Record { key: Some(key), value: Some(data), headers: Vec::new(), ..*record };
-        unpacked.into_iter().any(|each| self.matches_alone(&as_record(each), patterns))
+        let mut bytes = 0;
+        aggregate.any(|UserRecord { key, data }| {
+            bytes += RECORD_OVERHEAD_BYTES + key.len();
+            let each = Record { key: Some(key), value: Some(data), headers: Vec::new(), ..*record };
+            bytes > MAX_PARSED_BYTES || self.matches_alone(&each, patterns)
+        })
     }
 
     /// The patterns see the data decoded. JSON passes if it is too complex, or has a value that cannot be compared.
@@ -218,7 +224,8 @@ impl Origin {
 
         match &self.kind {
             Kind::Stream(shards, shard) => {
-                let mut event = serde_json::to_value(stream_data(shards, *shard, &bare)).unwrap_or_default();
+                let mut event =
+                    serde_json::to_value(stream_data(shards, *shard, &self.epochs, &bare)).unwrap_or_default();
                 let is_json = json.is_some();
                 event["data"] = json.unwrap_or_default();
                 let is_comparable = |pattern: &&Pattern| is_json || !pattern.expects("data", Expectation::Object);
@@ -244,11 +251,11 @@ pub fn final_event(window: WindowMembers<'_>) -> Vec<u8> {
     serde_json::to_vec(&StreamEvent { records: Vec::new(), window: Some(window) }).unwrap_or_default()
 }
 
-fn stream_data(shards: &Shards, shard: ShardId, record: &Record) -> StreamData {
+fn stream_data(shards: &Shards, shard: ShardId, epochs: &BatchEpochs, record: &Record) -> StreamData {
     StreamData {
         kinesis_schema_version: "1.0",
         partition_key: partition_key(record.key.as_deref(), record.offset),
-        sequence_number: SmallText::new(shards.sequence_of(shard, record.offset)),
+        sequence_number: SmallText::new(shards.sequence_at(shard, epochs.position(record.offset))),
         data: Blob(record.value.clone().unwrap_or_default()),
         approximate_arrival_timestamp: Timestamp(record.timestamp),
     }

@@ -90,7 +90,8 @@ mod tests {
     /// Of a batch with the offsets 10, 11 and 14 of `t-0`. `None` if the response is invalid.
     fn accepted(body: &str) -> Option<usize> {
         let kind = Kind::Kafka { bootstrap_servers: String::new(), has_append_times: false };
-        let origin = Origin { source_arn: String::new(), topic: "t".into(), partition: 0, kind };
+        let origin =
+            Origin { epochs: Default::default(), source_arn: String::new(), topic: "t".into(), partition: 0, kind };
         let records = [10, 11, 14].map(|offset| Record { offset, ..Record::default() });
 
         Response::parse(body.as_bytes()).ok()?.accepted(&origin, &records.each_ref()).ok()

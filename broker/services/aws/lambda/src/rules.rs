@@ -133,7 +133,14 @@ mod tests {
         configuration.function_arn = Some("arn:aws:lambda:r:1:function:f".to_owned());
 
         let tags = Default::default();
-        Rules::new(Mapping { configuration, is_enabled: true, is_function_local: true, topic: String::new(), tags })
+        Rules::new(Mapping {
+            creator: None,
+            configuration,
+            is_enabled: true,
+            is_function_local: true,
+            topic: String::new(),
+            tags,
+        })
     }
 
     fn on_failure(destination: &str) -> Value {

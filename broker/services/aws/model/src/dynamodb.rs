@@ -208,10 +208,11 @@ structure! { ExpectedAttributeValue {
     attribute_value_list: Option<Vec<AttributeValue>> = "AttributeValueList",
 }}
 
-structure! { GetItemInput [unsupported: &[("AttributesToGet", "read whole items"), ("ProjectionExpression", "read whole items")]] {
+structure! { GetItemInput [unsupported: &[("AttributesToGet", "use ProjectionExpression")]] {
     table_name: String = "TableName" [bounds: ANY.min(1).max(1_024)],
     key: BTreeMap<String, AttributeValue> = "Key" [bounds: ANY.keys(&ANY.max(65_535))],
     consistent_read: Option<bool> = "ConsistentRead",
+    projection_expression: Option<String> = "ProjectionExpression" [bounds: ANY.min(1).max(4_096)],
     expression_attribute_names: Option<BTreeMap<String, String>> = "ExpressionAttributeNames" [bounds: ANY.items(&ANY.max(65_535))],
 }}
 
@@ -354,7 +355,7 @@ structure! { PutItemOutput {
     attributes: Option<BTreeMap<String, AttributeValue>> = "Attributes",
 }}
 
-structure! { QueryInput [unsupported: &[("AttributesToGet", "read whole items"), ("KeyConditions", "use an expression"), ("QueryFilter", "use an expression"), ("ProjectionExpression", "read whole items")]] {
+structure! { QueryInput [unsupported: &[("AttributesToGet", "use ProjectionExpression"), ("KeyConditions", "use an expression"), ("QueryFilter", "use an expression")]] {
     table_name: String = "TableName" [bounds: ANY.min(1).max(1_024)],
     index_name: Option<String> = "IndexName" [bounds: ANY.min(3).max(255).pattern(&INDEX_NAME)],
     select: Option<Select> = "Select",
@@ -363,6 +364,7 @@ structure! { QueryInput [unsupported: &[("AttributesToGet", "read whole items"),
     conditional_operator: Option<ConditionalOperator> = "ConditionalOperator",
     scan_index_forward: Option<bool> = "ScanIndexForward",
     exclusive_start_key: Option<BTreeMap<String, AttributeValue>> = "ExclusiveStartKey" [bounds: ANY.keys(&ANY.max(65_535))],
+    projection_expression: Option<String> = "ProjectionExpression" [bounds: ANY.min(1).max(4_096)],
     filter_expression: Option<String> = "FilterExpression" [bounds: ANY.min(1).max(4_096)],
     key_condition_expression: Option<String> = "KeyConditionExpression" [bounds: ANY.min(1).max(4_096)],
     expression_attribute_names: Option<BTreeMap<String, String>> = "ExpressionAttributeNames" [bounds: ANY.items(&ANY.max(65_535))],
@@ -389,10 +391,25 @@ enumeration! { ReturnValuesOnConditionCheckFailure {
     None = "NONE",
 }}
 
+structure! { SseDescription {
+    status: Option<SseStatus> = "Status",
+    sse_type: Option<SseType> = "SSEType",
+    kms_master_key_arn: Option<String> = "KMSMasterKeyArn",
+    inaccessible_encryption_date_time: Option<Timestamp> = "InaccessibleEncryptionDateTime",
+}}
+
 structure! { SseSpecification {
     enabled: Option<bool> = "Enabled",
     sse_type: Option<SseType> = "SSEType",
-    kms_master_key_id: Option<String> = "KMSMasterKeyId",
+    kms_master_key_id: Option<String> = "KMSMasterKeyId" [bounds: ANY.max(2_048)],
+}}
+
+enumeration! { SseStatus {
+    Enabling = "ENABLING",
+    Enabled = "ENABLED",
+    Disabling = "DISABLING",
+    Disabled = "DISABLED",
+    Updating = "UPDATING",
 }}
 
 enumeration! { SseType {
@@ -406,7 +423,7 @@ enumeration! { ScalarAttributeType {
     B = "B",
 }}
 
-structure! { ScanInput [unsupported: &[("IndexName", "scan the table"), ("AttributesToGet", "read whole items"), ("ScanFilter", "use an expression"), ("ProjectionExpression", "read whole items")]] {
+structure! { ScanInput [unsupported: &[("IndexName", "scan the table"), ("AttributesToGet", "use ProjectionExpression"), ("ScanFilter", "use an expression")]] {
     table_name: String = "TableName" [bounds: ANY.min(1).max(1_024)],
     limit: Option<usize> = "Limit" [bounds: ANY.min(1)],
     select: Option<Select> = "Select",
@@ -414,6 +431,7 @@ structure! { ScanInput [unsupported: &[("IndexName", "scan the table"), ("Attrib
     exclusive_start_key: Option<BTreeMap<String, AttributeValue>> = "ExclusiveStartKey" [bounds: ANY.keys(&ANY.max(65_535))],
     total_segments: Option<u32> = "TotalSegments" [bounds: ANY.min(1).max(1_000_000)],
     segment: Option<u32> = "Segment" [bounds: ANY.min(0).max(999_999)],
+    projection_expression: Option<String> = "ProjectionExpression" [bounds: ANY.min(1).max(4_096)],
     filter_expression: Option<String> = "FilterExpression" [bounds: ANY.min(1).max(4_096)],
     expression_attribute_names: Option<BTreeMap<String, String>> = "ExpressionAttributeNames" [bounds: ANY.items(&ANY.max(65_535))],
     expression_attribute_values: Option<BTreeMap<String, AttributeValue>> = "ExpressionAttributeValues",
@@ -459,6 +477,7 @@ structure! { TableDescription {
     table_id: Option<String> = "TableId",
     billing_mode_summary: Option<BillingModeSummary> = "BillingModeSummary",
     global_secondary_indexes: Option<Vec<GlobalSecondaryIndexDescription>> = "GlobalSecondaryIndexes",
+    sse_description: Option<SseDescription> = "SSEDescription",
     deletion_protection_enabled: Option<bool> = "DeletionProtectionEnabled",
     warm_throughput: Option<TableWarmThroughputDescription> = "WarmThroughput",
 }}

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use millrace_admin::error::Error;
 use millrace_admin::records::Line;
 use millrace_admin::timestamp;
-use millrace_client::Record;
+use millrace_client::{Record, copied};
 use tokio::time::timeout;
 
 use super::{File, FileType, csv};
@@ -43,14 +43,15 @@ pub async fn export(
         file.push(CSV_HEADER);
     }
 
-    let written = timeout(MAX_TIME, write(Scan { limits: POSITIONS_ONLY, ..scan }, cursor, &mut file)).await;
+    let decodes = cx.params.get("decoded").is_some();
+    let written = timeout(MAX_TIME, write(Scan { limits: POSITIONS_ONLY, ..scan }, cursor, decodes, &mut file)).await;
     let is_complete = written.unwrap_or(Ok(false))? && is_whole;
     // The topic exists, so its name has only letters, digits, dots, dashes and underscores.
     Ok(file.download(&format!("{topic}{}", if is_complete { "" } else { "-partial" })))
 }
 
 /// Returns whether the file has every record.
-async fn write(mut scan: Scan<'_>, mut cursor: Cursor, file: &mut File) -> Result<bool, Error> {
+async fn write(mut scan: Scan<'_>, mut cursor: Cursor, decodes: bool, file: &mut File) -> Result<bool, Error> {
     let mut count = 0;
     let mut is_complete = true;
     while cursor.remaining() > 0 {
@@ -64,9 +65,7 @@ async fn write(mut scan: Scan<'_>, mut cursor: Cursor, file: &mut File) -> Resul
         let mut rows = &step.rows[..step.rows.len().min(MAX_RECORDS - count)];
         while !rows.is_empty() {
             let (chunk, later) = rows.split_at(chunk_length(rows));
-            let lines = read_lines(&scan, chunk, file.kind).await?;
-            // Compaction may have removed a record since the scan.
-            if !chunk.iter().filter_map(|row| lines.get(&(row.partition, row.offset))).all(|line| file.push(line)) {
+            if !write_chunk(&scan, chunk, decodes, file).await? {
                 return Ok(false);
             }
             rows = later;
@@ -80,6 +79,26 @@ async fn write(mut scan: Scan<'_>, mut cursor: Cursor, file: &mut File) -> Resul
     Ok(is_complete)
 }
 
+/// Returns false if the file is full.
+async fn write_chunk(scan: &Scan<'_>, rows: &[Row], decodes: bool, file: &mut File) -> Result<bool, Error> {
+    let mut records = read_records(scan, rows).await?;
+
+    for row in rows {
+        // Compaction may have removed a record since the scan.
+        let Some(mut record) = records.remove(&(row.partition, row.offset)) else { continue };
+        if decodes {
+            scan.reading.load(std::slice::from_ref(&record)).await;
+            record = scan.reading.as_shown(&record);
+            // The time limit applies only at an await that yields.
+            tokio::task::yield_now().await;
+        }
+        if !file.push(&line(scan.topic, row.partition, &record, file.kind)) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// At least 1.
 fn chunk_length(rows: &[Row]) -> usize {
     let mut bytes = 0;
@@ -91,22 +110,22 @@ fn chunk_length(rows: &[Row]) -> usize {
 }
 
 /// By partition and offset.
-async fn read_lines(scan: &Scan<'_>, rows: &[Row], kind: FileType) -> Result<BTreeMap<(i32, i64), String>, Error> {
+async fn read_records(scan: &Scan<'_>, rows: &[Row]) -> Result<BTreeMap<(i32, i64), Record>, Error> {
     let mut wanted: Vec<(i32, i64)> = rows.iter().map(|row| (row.partition, row.offset)).collect();
     wanted.sort_unstable();
 
-    let mut lines = BTreeMap::new();
+    let mut records = BTreeMap::new();
     let mut rest = &wanted[..];
     while let Some(&(partition, from)) = rest.first() {
         let fetched = fetch(scan.client, scan.topic, partition, from, FETCH_BYTES).await?;
         for record in fetched.records.iter().filter(|it| rest.binary_search(&(partition, it.offset)).is_ok()) {
-            lines.insert((partition, record.offset), line(scan.topic, partition, record, kind));
+            records.insert((partition, record.offset), copied(record));
         }
 
         let next = (partition, fetched.next_offset.max(from + 1));
         rest = &rest[rest.partition_point(|position| *position < next)..];
     }
-    Ok(lines)
+    Ok(records)
 }
 
 fn line(topic: &str, partition: i32, record: &Record, kind: FileType) -> String {

@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use millrace_admin::error::Error;
 use millrace_client::Client;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
+use millrace_client::admin::status_text::redact_delivery_error;
 use millrace_metadata::document::FIREHOSE_TOPIC_PREFIX;
 use serde::Serialize;
 
 use crate::context::Cx;
 use crate::host::DeliveryError;
 use crate::reply::Reply;
-use crate::rights::describable;
+use crate::rights::{describable, require_read};
 use crate::table::{Table, TablePage};
 
 #[derive(Default, Serialize)]
@@ -39,7 +40,17 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 }
 
 async fn describe<'a>(cx: &Cx<'_>, name: &'a str) -> DeliveryRow<'a> {
-    let stream = cx.host.delivery_stream(name).unwrap_or_default();
+    let mut stream = cx.host.delivery_stream(name).unwrap_or_default();
+    if let Some(error) = &mut stream.error {
+        let may_read = match &stream.topic {
+            Some(topic) => require_read(&cx.client, topic).await.is_ok(),
+            None => false,
+        };
+        if !may_read {
+            error.message = redact_delivery_error(&error.code, &error.message).to_owned();
+        }
+    }
+
     let lag = match stream.topic {
         Some(topic) => lag(&cx.client, topic, &stream.offsets).await,
         None => None,

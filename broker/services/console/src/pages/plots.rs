@@ -36,7 +36,7 @@ const OF_BROKER: [Plot<Traffic>; 3] = [
     Plot {
         title: "Produce latency",
         scope: "this broker",
-        format: |ms| format!("{} ms", short(ms)),
+        format: |ms| if ms < 1000.0 { format!("{} ms", short(ms)) } else { format!("{} s", short(ms / 1000.0)) },
         base: 1000.0,
         series: &[("median", |at| at.median_ms), ("p99", |at| at.p99_ms)],
     },

@@ -8,15 +8,23 @@ use millrace_admin::records::Partitioner;
 use millrace_admin::timestamp::now_ms;
 use millrace_client::producer::{Acks, Producer};
 use millrace_client::{Compression, Record};
-use millrace_formats::parse_hex;
+use millrace_formats::{Part, parse_hex};
+use millrace_registry::Code;
 
 use crate::context::Cx;
 use crate::params::{Params, invalid};
 use crate::reply::Reply;
 
+const MAX_JSON_BYTES: usize = 256 << 10;
+
 pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
-    let record = record(cx.params)?;
+    let mut record = record(cx.params)?;
+    if matches!(cx.params.get("encoding"), None | Some("auto")) {
+        encode(cx, topic, Part::Key, &mut record.key).await?;
+        encode(cx, topic, Part::Value, &mut record.value).await?;
+    }
+
     let mut producer = Producer::new(&cx.client, topic, Acks::All, Compression::None).await?;
 
     // The host knows a stream's shards even if the user has only Write.
@@ -31,6 +39,30 @@ pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
 
     producer.send(&BTreeMap::from([(partition, vec![record])])).await?;
     Reply::done("records", &[("name", topic)], "produced")
+}
+
+/// Replaces JSON with its encoding in the latest version of the topic's subject, if there is one.
+async fn encode(cx: &Cx<'_>, topic: &str, part: Part, data: &mut Option<Bytes>) -> Result<(), Error> {
+    const REMEDY: &str = "To store the input as it is, choose the encoding Text.";
+
+    let Some((text, registry)) = data.as_mut().zip(cx.schemas().ok()) else { return Ok(()) };
+    let subject = format!("{topic}-{}", part.name());
+    let schema = match registry.version(&subject, None).await {
+        Ok(schema) => schema,
+        Err(error) if error.code == Code::SUBJECT_NOT_FOUND => return Ok(()),
+        Err(error) => return Err(Error::failed(format!("The subject {subject} is unavailable: {error}"), REMEDY)),
+    };
+
+    // Parsed JSON takes many times the memory of the form.
+    let _permit = cx.scans.acquire(&cx.holder.caller).await;
+    if text.len() > MAX_JSON_BYTES {
+        return Err(invalid(part.name(), format!("has more than {MAX_JSON_BYTES} bytes; use `millrace produce`")));
+    }
+    let encoded = registry.encoder(&schema, None).await?.encode(text);
+    *text = encoded
+        .map_err(|why| Error::usage(format!("The {} does not fit {subject}: {why}", part.name()), REMEDY))?
+        .into();
+    Ok(())
 }
 
 fn record(form: &Params) -> Result<Record, Error> {

@@ -2,13 +2,14 @@
 
 use millrace_admin::error::Error;
 use millrace_admin::timestamp::now_ms;
-use millrace_client::admin::offsets::{EARLIEST, LATEST};
-use millrace_client::{Offsets, Record};
+use millrace_client::Record;
 use serde::Serialize;
 
+use super::schemas::subjects_of;
 use crate::context::Cx;
 use crate::export::{self, FileType};
 use crate::params::invalid;
+use crate::records::bounds::{Bounds, TimeLookup};
 use crate::records::cursor::{Cursor, PENDING};
 use crate::records::reading::Reading;
 use crate::records::scan::{LISTED, Limits, PAGE_RECORDS, Row, Scan, fetch};
@@ -24,6 +25,8 @@ struct RecordsPage {
     rows: Vec<Row>,
     page_records: usize,
     is_search: bool,
+    /// Of the topic's keys and values. Only the first step has them.
+    subjects: Vec<String>,
     partitions: i32,
     unavailable: Vec<i32>,
     /// Offsets that an open transaction hides.
@@ -101,19 +104,12 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         Some(text) => Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed"))?,
         None => Cursor(chosen.clone().map(|partition| (partition, PENDING)).collect()),
     };
-    let begins = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), EARLIEST).await?;
-
-    // Before the last stable offsets, so that records that arrive in between do not count as unstable.
-    let high_watermarks = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), LATEST).await?;
-    let ends = cx.client.last_stable_offsets(&metadata).await?;
-    let is_pending = |index| chosen.contains(&index) && given.0.get(&index) == Some(&PENDING);
-
     // A live listing reads a partition that returns from the time at which the listing began.
     let time = if let Start::Time(time) = start { Some(time) } else { cx.params.number("since")? };
-    let at_time = match time {
-        Some(time) => cx.client.list_offsets(&metadata, |_, index| is_pending(index), time).await?,
-        None => Offsets::new(),
-    };
+    let lookup = time.map(|time| TimeLookup { time, partitions: given.pending().collect() });
+    let Bounds { begins, high_watermarks, ends, at_time } =
+        Bounds::fetch(&cx.client, &metadata, &chosen, lookup.as_ref()).await?;
+
     let mut selection = Selection { partitions: count, ..Selection::default() };
 
     for partition in chosen {
@@ -221,6 +217,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         rows: step.rows,
         page_records: PAGE_RECORDS,
         is_search: scan.search.is_some(),
+        subjects: if cx.params.get("cursor").is_none() { subjects_of(cx, topic).await } else { Vec::new() },
         partitions,
         unavailable,
         unstable,

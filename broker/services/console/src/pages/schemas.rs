@@ -1,13 +1,21 @@
-//! The subjects of this broker's schema registry: lists, compares, checks and registers their versions.
+//! The subjects of this broker's schema registry: their versions and their compatibility levels.
+
+use std::time::Duration;
 
 use millrace_admin::error::Error;
 use millrace_registry::client::{Client, Line, compare, readable};
+use millrace_registry::decide::Deletion;
 use millrace_registry::messages::{SchemaRequest, SchemaResponse};
+use millrace_registry::model::Level;
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::params::invalid;
 use crate::reply::Reply;
 use crate::table::Table;
+
+/// A topic's page does not wait longer for the links to its subjects.
+const LINK_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
 struct SubjectRow {
@@ -28,6 +36,7 @@ struct SubjectPage {
     schema: SchemaResponse,
     text: String,
     level: &'static str,
+    levels: [&'static str; Level::ALL.len()],
     versions: Vec<i32>,
     /// From the version in the field `from`.
     changes: Option<Vec<Line>>,
@@ -67,6 +76,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let page = SubjectPage {
         text: readable(&schema),
         level: registry.level(subject).await?.name(),
+        levels: Level::ALL.map(Level::name),
         versions: registry.versions(subject, false).await?,
         schema,
         changes,
@@ -99,4 +109,33 @@ pub async fn register(cx: &Cx<'_>) -> Result<Reply, Error> {
         return Err(Error::failed(format!("The schema is incompatible: {}", reasons.join("; ")), ""));
     }
     Reply::done("schema", &[("name", subject)], "compatible")
+}
+
+pub async fn set_level(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let subject = cx.params.required("name")?;
+    let level = Level::ALL.into_iter().find(|level| cx.params.get("level") == Some(level.name()));
+
+    registry(cx)?.set_level(subject, level.ok_or_else(|| invalid("level", "is no compatibility level"))?).await?;
+    Reply::done("schema", &[("name", subject)], "changed")
+}
+
+/// A soft deletion, after which records still decode.
+pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let subject = cx.params.required("name")?;
+    registry(cx)?.delete(subject, cx.params.number("version")?, Deletion::Soft).await?;
+
+    Reply::done("schemas", &[], "deleted")
+}
+
+/// Those of `TOPIC-key` and `TOPIC-value` that this broker's registry shows the user.
+pub async fn subjects_of(cx: &Cx<'_>, topic: &str) -> Vec<String> {
+    let Ok(registry) = registry(cx) else { return Vec::new() };
+
+    let mut subjects = Vec::new();
+    for subject in [format!("{topic}-key"), format!("{topic}-value")] {
+        if let Ok(Ok(_)) = tokio::time::timeout(LINK_TIMEOUT, registry.versions(&subject, false)).await {
+            subjects.push(subject);
+        }
+    }
+    subjects
 }

@@ -54,9 +54,9 @@ struct TopicRow {
     lag: Option<i64>,
 }
 
-/// Includes the topics of delivery streams and video streams.
+/// Includes the topics of delivery streams, video streams and the schema registry.
 pub fn is_internal(topic: &str) -> bool {
-    topic.starts_with("__")
+    topic.starts_with("__") || names::is_reserved(topic)
 }
 
 /// The offsets of [`recent`], or none after a failure.

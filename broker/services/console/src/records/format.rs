@@ -1,5 +1,7 @@
 //! Shortens and lays out a key, a value or a header. JSON is re-indented as text, so numbers keep every digit.
 
+use std::fmt::Write;
+
 use millrace_formats::{Decoder, Field, Format, hex_dump, is_text, json};
 use serde::Serialize;
 use serde::de::IgnoredAny;
@@ -11,6 +13,8 @@ pub struct Shown {
     pub format: String,
     /// Why the wanted format, or the schema that the bytes name, did not apply.
     pub problem: Option<String>,
+    /// Why the decoded text may be wrong.
+    pub doubt: Option<String>,
     /// The stored size.
     pub bytes: usize,
     pub truncated: bool,
@@ -30,8 +34,29 @@ pub fn show(decoder: &Decoder, field: Field<'_>, wanted: Format, limit: usize) -
         return Shown { problem: decoded.problem, ..show_plain(field.bytes, wanted, limit) };
     }
 
-    let shown = show_plain(decoded.text.as_bytes(), Format::Auto, limit);
-    Shown { format: decoded.label, bytes: field.bytes.len(), ..shown }
+    let head = escape_in_json(&decoded.text[..decoded.text.floor_char_boundary(limit)]);
+    let truncated = decoded.text.len() > limit;
+    let has_schema = decoded.format == Format::Schema;
+    Shown {
+        text: if has_schema && !truncated { json::indent(&head) } else { head },
+        format: decoded.label,
+        problem: decoded.problem.clone().filter(|_| !has_schema),
+        doubt: decoded.problem.filter(|_| has_schema),
+        bytes: field.bytes.len(),
+        truncated,
+    }
+}
+
+/// JSON's strings may have DEL and the C1 controls as they are.
+pub fn escape_in_json(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for character in json.chars() {
+        match character {
+            '\u{7f}'..='\u{9f}' => _ = write!(out, "\\u{:04x}", u32::from(character)),
+            other => out.push(other),
+        }
+    }
+    out
 }
 
 /// Shows the first `limit` bytes as JSON, text or hex.
@@ -54,7 +79,7 @@ pub fn show_plain(bytes: &[u8], wanted: Format, limit: usize) -> Shown {
         (_, Some(text)) if is_json(text) => ("json", json::indent(text)),
         (_, Some(text)) => ("text", printable(text)),
     };
-    Shown { text, format: format.to_owned(), problem: None, bytes: bytes.len(), truncated }
+    Shown { text, format: format.to_owned(), problem: None, doubt: None, bytes: bytes.len(), truncated }
 }
 
 fn printable(text: &str) -> String {

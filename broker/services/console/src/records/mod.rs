@@ -1,5 +1,6 @@
 //! Reads, searches and formats records.
 
+pub mod bounds;
 pub mod cursor;
 pub mod format;
 mod json_text;

@@ -7,7 +7,7 @@ use millrace_formats::{Decoder, Field, Format, Part, SchemaSource};
 use millrace_metadata::names::is_internal;
 use millrace_registry::client::Client;
 
-use super::format::{Shown, show};
+use super::format::{Shown, escape_in_json, show};
 use crate::params::Params;
 
 pub struct Reading<'a> {
@@ -26,7 +26,8 @@ impl<'a> Reading<'a> {
         let value = named("format").unwrap_or_default();
         let key = named("key_format").or(Some(value).filter(|it| matches!(it, Format::Text | Format::Hex)));
 
-        let decoder = Decoder::new(registry.map(|client| Arc::new(client) as Arc<dyn SchemaSource>));
+        let decoder =
+            Decoder::new(registry.map(|client| Arc::new(client) as Arc<dyn SchemaSource>)).with_limited_expansion();
         Reading { topic, decoder, key: key.unwrap_or_default(), value, unavailable: Default::default() }
     }
 
@@ -46,11 +47,31 @@ impl<'a> Reading<'a> {
         }
     }
 
+    pub fn has_schema(&self, record: &Record) -> bool {
+        let mut fields = [Part::Key, Part::Value].into_iter().filter_map(|part| Field::of(self.topic, record, part));
+        fields.any(|field| field.schema_id().is_some())
+    }
+
     /// `None` for null.
     pub fn show(&self, record: &Record, part: Part, limit: usize) -> Option<Shown> {
         let shown = show(&self.decoder, Field::of(self.topic, record, part)?, self.format(part), limit);
         let problem = shown.problem.map(|own| self.unavailable.get().cloned().unwrap_or(own));
         Some(Shown { problem, ..shown })
+    }
+
+    /// For an export. What has no other text than its bytes, or cannot be decoded, stays as it is stored.
+    pub fn as_shown(&self, record: &Record) -> Record {
+        let mut shown = record.clone();
+        for (part, data) in [(Part::Key, &mut shown.key), (Part::Value, &mut shown.value)] {
+            if let Some(field) = Field::of(self.topic, record, part)
+                && let Ok(decoded) = self.decoder.decode(field, self.format(part))
+                && !matches!(decoded.format, Format::Text | Format::Hex)
+                && (decoded.problem.is_none() || decoded.format == Format::Schema)
+            {
+                *data = Some(escape_in_json(&decoded.text).into());
+            }
+        }
+        shown
     }
 
     /// The record with the text that is shown for it, for a search. `None` if that is its stored bytes.

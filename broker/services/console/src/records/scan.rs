@@ -214,7 +214,7 @@ impl Scan<'_> {
             }
         }
 
-        let (matches, next) = self.read(partition, partition.unread.clone()).await?;
+        let (matches, next) = self.read(partition, partition.unread.clone(), deadline).await?;
         partition.unread.start = matches.get(partition.capacity).map_or(next, |record| record.offset);
         partition.queue.extend(matches.iter().take(partition.capacity).map(|record| self.row(partition.index, record)));
         Ok(())
@@ -232,7 +232,7 @@ impl Scan<'_> {
             if partition.window > partition.capacity as i64 && Instant::now() > deadline {
                 return Ok(());
             }
-            let (matches, next) = self.read(partition, from..end).await?;
+            let (matches, next) = self.read(partition, from..end, deadline).await?;
             for record in &matches[matches.len().saturating_sub(partition.capacity)..] {
                 newest.push_front(self.row(partition.index, record));
             }
@@ -250,8 +250,14 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// One fetch. Returns the matches in `range`, and the next offset.
-    async fn read(&self, partition: &mut Partition, range: Range<i64>) -> Result<(Vec<Record>, i64), Error> {
+    /// One fetch. Returns the matches in `range`, and the next offset. At the deadline, a search leaves the
+    /// rest of the fetch.
+    async fn read(
+        &self,
+        partition: &mut Partition,
+        range: Range<i64>,
+        deadline: Instant,
+    ) -> Result<(Vec<Record>, i64), Error> {
         let max_bytes = match self.search {
             Some(_) if self.newest_first => partition.scanned_bytes.clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES),
             Some(_) => MAX_FETCH_BYTES,
@@ -262,14 +268,24 @@ impl Scan<'_> {
         records.truncate(records.partition_point(|record| record.offset < range.end));
         partition.scanned_bytes += records.iter().map(estimated_size).sum::<usize>();
         self.reading.load(&records).await;
-        if let Some(search) = &self.search {
-            let matches_decoded = |record: &Record| self.reading.decoded(record).is_some_and(|it| search.matches(&it));
-            records.retain(|record| search.matches(record) || matches_decoded(record));
-        }
-
         // An empty response means that no committed record follows.
         let next = if next_offset > range.start { next_offset.min(range.end) } else { range.end };
-        Ok((records, next))
+        let Some(search) = &self.search else { return Ok((records, next)) };
+
+        let mut matches = Vec::new();
+        let mut is_late = false;
+        for record in records {
+            if is_late {
+                return Ok((matches, record.offset));
+            }
+
+            let is_match =
+                search.matches(&record) || self.reading.decoded(&record).is_some_and(|it| search.matches(&it));
+            // Only a schema makes the work on a record larger than the record.
+            is_late = self.reading.has_schema(&record) && Instant::now() > deadline;
+            matches.extend(is_match.then_some(record));
+        }
+        Ok((matches, next))
     }
 
     fn row(&self, partition: i32, record: &Record) -> Row {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use millrace_client::position::Position;
 use millrace_coordinator::group_partition;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 
@@ -9,29 +10,29 @@ use super::{Cluster, ClusterError, Route};
 
 impl Cluster {
     /// By partition. Not retried.
-    pub async fn committed_offsets(&self, group: &str, topic: &str) -> Result<BTreeMap<i32, i64>, ClusterError> {
+    pub async fn committed_positions(&self, group: &str, topic: &str) -> Result<BTreeMap<i32, Position>, ClusterError> {
         let route = self.group_route(group).await?;
         let group = group.to_owned();
         let sent = route.send(ClusterError::Retriable, |leader| {
-            Box::pin(async move { leader.connection.fetch_offsets(&group).await })
+            Box::pin(async move { leader.connection.fetch_positions(&group).await })
         });
 
-        let committed = sent.await??.into_iter().filter(|((name, _), offset)| name == topic && *offset >= 0);
-        Ok(committed.map(|((_, partition), offset)| (partition, offset)).collect())
+        let committed = sent.await??.into_iter().filter(|((name, _), position)| name == topic && position.offset >= 0);
+        Ok(committed.map(|((_, partition), position)| (partition, position)).collect())
     }
 
     /// Not retried.
-    pub async fn commit_offsets(
+    pub async fn commit_positions(
         &self,
         group: &str,
         topic: &str,
-        offsets: BTreeMap<i32, i64>,
+        positions: BTreeMap<i32, Position>,
     ) -> Result<(), ClusterError> {
         let route = self.group_route(group).await?;
         let group = group.to_owned();
         let topic = topic.to_owned();
         let sent = route.send(ClusterError::Retriable, |leader| {
-            Box::pin(async move { leader.connection.commit_offsets(&group, &topic, &offsets).await })
+            Box::pin(async move { leader.connection.commit_positions(&group, &topic, &positions).await })
         });
         Ok(sent.await??)
     }

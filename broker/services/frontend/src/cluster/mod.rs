@@ -9,10 +9,11 @@ mod leaders;
 mod route;
 mod streams;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::operation::ReplicaLocation;
@@ -39,6 +40,7 @@ pub struct Cluster {
     images: watch::Receiver<Arc<Image>>,
     leaders: Arc<Leaders>,
     replication_factor: usize,
+    min_replicas: usize,
     read_limit: Option<Arc<Semaphore>>,
 }
 
@@ -49,6 +51,7 @@ impl Cluster {
             leaders: Arc::new(Leaders::new(host.clone())),
             host,
             replication_factor,
+            min_replicas: 1,
             read_limit: None,
         }
     }
@@ -57,6 +60,13 @@ impl Cluster {
     #[must_use]
     pub fn with_read_limit(&self, reads: usize) -> Cluster {
         Cluster { read_limit: Some(Arc::new(Semaphore::new(reads))), ..self.clone() }
+    }
+
+    /// A handle that counts on at least this many brokers for a new topic, so that its creation fails while the cluster is
+    /// still starting.
+    #[must_use]
+    pub fn with_min_replicas(self, min_replicas: usize) -> Cluster {
+        Cluster { min_replicas, ..self }
     }
 
     /// This broker.
@@ -111,7 +121,8 @@ impl Cluster {
         let image = self.image();
         let is_drained = |broker| image.drained().contains(&ReplicaLocation { broker, dir: None });
         let brokers = image.brokers().filter(|broker| !is_drained(broker.id)).count();
-        let factor = i16::try_from(self.replication_factor.min(brokers).max(1)).unwrap_or(i16::MAX);
+        let factor =
+            i16::try_from(self.replication_factor.min(brokers.max(self.min_replicas)).max(1)).unwrap_or(i16::MAX);
         let configs = configs.iter().map(|(key, value)| ((*key).to_owned(), Some((*value).to_owned()))).collect();
         NewTopic { configs, ..NewTopic::new(name, partitions, factor) }
     }
@@ -119,6 +130,24 @@ impl Cluster {
     /// The partition's leader according to `topic`.
     pub fn route(&self, topic: &Arc<TopicImage>, partition: i32) -> Route {
         Route { leaders: self.leaders.clone(), read_limit: self.read_limit.clone(), topic: topic.clone(), partition }
+    }
+
+    /// The last stable offsets, with one request to each leader. Partitions that fail are omitted, so that the caller reads
+    /// them and gets their errors.
+    pub async fn stable_ends(&self, topic: &Arc<TopicImage>, partitions: &[i32]) -> BTreeMap<i32, i64> {
+        let mut by_leader: BTreeMap<_, Vec<i32>> = BTreeMap::new();
+        for &partition in partitions {
+            by_leader.entry(topic.partition(partition).map(|state| state.leader)).or_default().push(partition);
+        }
+
+        let requests = by_leader.into_values().map(|led| async move {
+            let route = self.route(topic, led[0]);
+            let sent = route.send(ClusterError::Retriable, |leader| {
+                Box::pin(async move { leader.connection.stable_ends(leader.topic, &led).await })
+            });
+            timeout(SYNC_TIMEOUT, sent).await.ok()?.ok()?.ok()
+        });
+        join_all(requests).await.into_iter().flatten().flatten().collect()
     }
 
     /// Starts the retries of one request.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures::future::BoxFuture;
 use millrace_client::leader::{Fetched, Leader, Produced, Read};
+use millrace_client::position::{BatchEpochs, Position};
+use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
 use millrace_metadata::{ErrorCode, TopicImage};
 use millrace_wire::extensions::{LeaseTablesRequest, LeaseTablesResponse};
@@ -52,12 +54,17 @@ impl Route {
     ///
     /// Records that the bucket does not return in time are [`ClusterError::Retriable`], and never an empty result.
     pub fn read(&self, read: Read) -> BoxFuture<'_, Result<Fetched, ClusterError>> {
+        Box::pin(async move { Ok(self.read_with_epochs(read).await?.0) })
+    }
+
+    /// See [`Route::read`].
+    pub fn read_with_epochs(&self, read: Read) -> BoxFuture<'_, Result<(Fetched, BatchEpochs), ClusterError>> {
         Box::pin(async move {
             let mut wait = read.wait;
             for _ in 0..=MAX_LOAD_WAITS {
-                let fetched = self.read_once(Read { wait, ..read }).await?;
+                let (fetched, epochs) = self.read_once(Read { wait, ..read }).await?;
                 if !fetched.is_pending(read.from) || !self.is_tiered() {
-                    return Ok(fetched);
+                    return Ok((fetched, epochs));
                 }
                 wait = LOAD_WAIT;
             }
@@ -68,7 +75,12 @@ impl Route {
     /// As [`Route::read`], but from the log start offset if retention has deleted `read.from`. `None` if the offset is
     /// beyond the end, because an unclean election has truncated the log.
     pub async fn read_retained(&self, read: Read) -> Result<Option<Fetched>, ClusterError> {
-        match self.read(read).await {
+        Ok(self.read_retained_with_epochs(read).await?.map(|(fetched, _)| fetched))
+    }
+
+    /// See [`Route::read_retained`].
+    pub async fn read_retained_with_epochs(&self, read: Read) -> Result<Option<(Fetched, BatchEpochs)>, ClusterError> {
+        match self.read_with_epochs(read).await {
             Err(ClusterError::OutOfRange) => {}
             result => return result.map(Some),
         }
@@ -77,19 +89,19 @@ impl Route {
         if from == read.from && from > self.end().await? {
             return Ok(None);
         }
-        match self.read(Read { from, ..read }).await {
+        match self.read_with_epochs(Read { from, ..read }).await {
             Err(ClusterError::OutOfRange) => Err(ClusterError::Retriable(format!("offset {from} has just expired"))),
             result => result.map(Some),
         }
     }
 
-    async fn read_once(&self, read: Read) -> Result<Fetched, ClusterError> {
+    async fn read_once(&self, read: Read) -> Result<(Fetched, BatchEpochs), ClusterError> {
         // A read that waits, for a new record or for the bucket, would hold a permit for seconds. It is small instead.
         if !read.wait.is_zero() {
             let small = Read { max_bytes: read.max_bytes.min(FRONT_END_WAITING_FETCH_BYTES), ..read };
-            let fetched = self.check_storage(self.fetch(small).await?).await?;
+            let (fetched, epochs) = self.check_storage(self.fetch(small).await?).await?;
             if !fetched.is_pending(read.from) {
-                return Ok(fetched);
+                return Ok((fetched, epochs));
             }
         }
 
@@ -108,8 +120,8 @@ impl Route {
         self.check_storage(response).await
     }
 
-    async fn fetch(&self, read: Read) -> Result<Result<Fetched, millrace_client::Error>, ClusterError> {
-        self.send(ClusterError::Retriable, |leader| Box::pin(leader.fetch(read))).await
+    async fn fetch(&self, read: Read) -> Result<Result<(Fetched, BatchEpochs), millrace_client::Error>, ClusterError> {
+        self.send(ClusterError::Retriable, |leader| Box::pin(leader.fetch_with_epochs(read))).await
     }
 
     /// See [`Leader::offset_at`].
@@ -164,6 +176,31 @@ impl Route {
     /// See [`Leader::log_end`].
     pub fn log_end(&self) -> BoxFuture<'_, Result<i64, ClusterError>> {
         Box::pin(async move { Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.log_end())).await??) })
+    }
+
+    /// The leader epoch of positions in this route's log. `None` below their feature level.
+    pub fn epoch(&self) -> Option<i32> {
+        let level = self.leaders.host.images().borrow().level(MILLRACE_VERSION);
+        self.topic.partition(self.partition).filter(|_| level >= CONFIRMED_POSITIONS).map(|state| state.leader_epoch)
+    }
+
+    /// An offset that a request on this route has returned.
+    pub fn position(&self, offset: i64) -> Position {
+        Position { offset, epoch: self.epoch() }
+    }
+
+    /// The same position in this route's log. Its offset is lower if an unclean election or a restore has truncated the log
+    /// below it. It takes a request only after a change of the leader epoch.
+    pub async fn confirm(&self, position: Position) -> Result<Position, ClusterError> {
+        let Some(epoch) = position.epoch.filter(|_| position.epoch != self.epoch()) else {
+            return Ok(self.position(position.offset));
+        };
+        if position.epoch > self.epoch() {
+            return Err(ClusterError::Retriable(format!("this broker does not know the leader epoch {epoch} yet")));
+        }
+
+        let end = self.send(ClusterError::Retriable, |leader| Box::pin(leader.epoch_end(epoch))).await??;
+        Ok(self.position(position.offset.min(end)))
     }
 
     pub fn delete_before(&self, offset: i64) -> BoxFuture<'_, Result<(), ClusterError>> {

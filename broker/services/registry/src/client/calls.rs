@@ -1,12 +1,13 @@
 //! The calls of the API that Millrace's own tools make.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use http::Method;
 use millrace_formats::SchemaId;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::transport::{Endpoint, Http, Local, Transport};
 use crate::decide::Deletion;
@@ -149,6 +150,11 @@ impl Client {
     pub async fn level(&self, subject: &str) -> Result<Level> {
         let config: Config = self.get(format!("/config/{}?defaultToGlobal=true", escape(subject))).await?;
         Ok(config.compatibility_level.unwrap_or_default())
+    }
+
+    pub async fn set_level(&self, subject: &str, level: Level) -> Result<()> {
+        let body = BTreeMap::from([("compatibility", level.name())]);
+        self.send(Method::PUT, format!("/config/{}", escape(subject)), &body).await.map(|IgnoredAny| ())
     }
 
     /// One version, or without a number the whole subject. Returns the deleted versions.

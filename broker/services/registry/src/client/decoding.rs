@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use futures::future::BoxFuture;
 use millrace_formats::limits::{MAX_REFERENCES, MAX_SOURCE_BYTES};
-use millrace_formats::{Document, LookupError, SchemaId, SchemaSource, Source};
+use millrace_formats::{Checks, Document, Encoder, LookupError, Schema, SchemaId, SchemaKind, SchemaSource, Source};
 
 use super::calls::Client;
 use crate::error::{Code, RegistryError, Result};
@@ -60,17 +60,66 @@ impl Client {
         }
         Ok(source)
     }
+
+    /// `message` selects one of a Protobuf schema. Parsing the schema can take a second.
+    ///
+    /// # Errors
+    /// As [`Client::source`], or the schema cannot encode.
+    pub async fn encoder(&self, schema: &SchemaResponse, message: Option<&str>) -> Result<Encoder> {
+        let id = schema.id.ok_or_else(|| RegistryError::new(Code::STORE_ERROR, "the registry returned no id"))?;
+        let parsed = Schema::parse(&self.source(schema).await?, Checks::Lenient)?;
+
+        Encoder::with_schema(id, parsed, message).map_err(RegistryError::invalid_schema)
+    }
+
+    /// Nothing if there are too many to compare.
+    async fn sources_with_message(&self, name: &str) -> Result<Vec<Source>> {
+        let mut versions = self.latest_versions().await?;
+        versions.retain(|version| version.schema_type == SchemaKind::Protobuf && may_define(&version.schema, name));
+        versions.sort_by(|a, b| a.schema.cmp(&b.schema));
+        versions.dedup_by(|a, b| a.schema == b.schema && a.references == b.references);
+
+        let mut sources = Vec::new();
+        for version in &versions {
+            sources.push(self.source(version).await?);
+            if sources.iter().map(Source::bytes).sum::<usize>() > MAX_SOURCE_BYTES {
+                return Ok(Vec::new());
+            }
+        }
+        Ok(sources)
+    }
+}
+
+fn may_define(text: &str, full_name: &str) -> bool {
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+    let name = full_name.rsplit('.').next();
+
+    words.clone().zip(words.skip(1)).any(|(keyword, word)| keyword == "message" && Some(word) == name)
+}
+
+/// A wrong URL or wrong credentials are no fault of the record.
+fn lookup_error(error: RegistryError) -> LookupError {
+    match error.code.status() {
+        _ if error.code == Code::SCHEMA_NOT_FOUND => LookupError::NotFound(error.message),
+        403 | 404 | 422 if error.code != Code::NO_SUCH_PATH => LookupError::Refused(error.message),
+        _ => LookupError::Unavailable(error.message),
+    }
 }
 
 impl SchemaSource for Client {
     fn fetch<'a>(&'a self, id: SchemaId, subject: &'a str) -> BoxFuture<'a, std::result::Result<Source, LookupError>> {
         Box::pin(async move {
             let source = async { self.source(&self.schema(id, Some(subject)).await?).await };
-            // A wrong URL or wrong credentials are no fault of the record.
-            source.await.map_err(|error| match error.code.status() {
-                403 | 404 | 422 if error.code != Code::NO_SUCH_PATH => LookupError::Refused(error.message),
-                _ => LookupError::Unavailable(error.message),
-            })
+            source.await.map_err(lookup_error)
+        })
+    }
+
+    fn find_message<'a>(&'a self, name: &'a str) -> BoxFuture<'a, std::result::Result<Vec<Source>, LookupError>> {
+        Box::pin(async move {
+            match self.sources_with_message(name).await.map_err(lookup_error) {
+                Err(LookupError::NotFound(_) | LookupError::Refused(_)) => Ok(Vec::new()),
+                found => found,
+            }
         })
     }
 }

@@ -20,6 +20,7 @@ pub struct Candidate<'a> {
     pub definition: Definition,
     /// With only the metadata and rules of the request.
     requested: Definition,
+    is_normalized: bool,
     pub effort: Effort,
 }
 
@@ -45,7 +46,7 @@ impl<'a> Candidate<'a> {
         let latest = state.latest(subject).map(|latest| &latest.definition);
         definition
             .set_contract(inherited_metadata(&config, request, latest), inherited_rules(&config, request, latest));
-        Ok(Candidate { state, subject, config, schema, definition, requested, effort })
+        Ok(Candidate { state, subject, config, schema, definition, requested, is_normalized: normalize, effort })
     }
 
     /// The checks for a new version.
@@ -92,7 +93,8 @@ impl<'a> Candidate<'a> {
         let digest = fingerprint(&wanted.text);
         for version in eligible {
             let Some(derived) = derive(self.state, version, &mut self.effort)? else { continue };
-            let is_equal = derived.canonical == digest && version.definition.references == wanted.references;
+            let has_text = derived.canonical == digest || (self.is_normalized && derived.normalized == Some(digest));
+            let is_equal = has_text && version.definition.references == wanted.references;
             if is_equal || (derived.resolved == Some(digest) && wanted.references.is_empty()) {
                 return Ok(Some(version));
             }

@@ -98,7 +98,7 @@ fn add(
 
     let context = context_of(subject);
     let existing = state.guid_holders(context, definition.guid()).find(|holder| holder.definition == definition);
-    let id = existing.map(|holder| holder.id).or_else(|| state.max_id(context).checked_add(1));
+    let id = existing.map(|holder| holder.id).or_else(|| state.next_id(context));
     let id = id.ok_or_else(|| RegistryError::not_permitted("The context has no id left; use another context."))?;
     Ok(Version::new(subject, next, id, definition))
 }

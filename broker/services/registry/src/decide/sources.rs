@@ -86,9 +86,12 @@ pub fn derive<'a>(
 
     let can_inline = schema.kind() == SchemaKind::Avro && !version.definition.references.is_empty();
     let resolved = if can_inline { schema.print(Style::Resolved).ok() } else { None };
+    let may_have_options = schema.kind() == SchemaKind::Protobuf && version.definition.text.contains('(');
+    let normalized = if may_have_options { Some(schema.print(Style::Normalized)?) } else { None };
     let derived = Derived {
         canonical: fingerprint(&schema.print(Style::Canonical)?),
         resolved: resolved.as_deref().map(fingerprint),
+        normalized: normalized.as_deref().map(fingerprint),
         record_names: schema.record_names(),
     };
     Ok(Some(version.derived.get_or_init(|| Box::new(derived))))

@@ -35,6 +35,8 @@ pub trait SignIn: Send + Sync {
 pub enum Authentication {
     /// The listener authenticates nobody, so everyone is `User:ANONYMOUS`.
     Anonymous,
+    /// As above, but only for clients on this machine, because the operator has not chosen that listener.
+    Loopback,
     Sasl {
         sign_in: Box<dyn SignIn>,
         allow_without_tls: bool,
@@ -60,7 +62,11 @@ impl Authenticator {
     pub async fn authenticate(&self, request: &Parts, peer: &Peer) -> Result<Principal> {
         let address = peer.address.ip();
         let sign_in = match &self.authentication {
-            Authentication::Anonymous => return Ok(Principal::anonymous()),
+            Authentication::Loopback if !origin::is_local(request, address) => {
+                let why = "Without authentication, only clients on the broker's machine are served. Add a SASL listener, or name an open listener in schema.registry.auth.listener.name.";
+                return Err(RegistryError::new(Code::DENIED, why));
+            }
+            Authentication::Anonymous | Authentication::Loopback => return Ok(Principal::anonymous()),
             Authentication::Unavailable => {
                 let why = "The schema registry cannot authenticate by certificate. Add a SASL listener that requests none, or name a listener in schema.registry.auth.listener.name.";
                 return Err(RegistryError::new(Code::DENIED, why));

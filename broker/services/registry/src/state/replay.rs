@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_records::OwnedRecord;
-use rpds::RedBlackTreeMapSync as Map;
+use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::records::{Entry, Key, Record};
 use super::version::Version;
@@ -25,6 +25,10 @@ pub struct State {
     /// Of the last applied record that had one.
     last_seq: Option<i64>,
     pub(super) version_count: usize,
+    /// The subjects and versions whose last record would give an id another schema.
+    pub(super) conflicts: Set<(String, i32)>,
+    /// New ids are above it, in every context.
+    pub(super) id_floor: i32,
 }
 
 /// The indexes have the offset of each version last.
@@ -122,22 +126,28 @@ impl State {
     /// An id keeps its text. Confluent's registry skips a later record that would change it. Among Redpanda's, the
     /// earlier one is a lost write that the rule for `seq` has not recognized.
     fn add_version(&mut self, version: Version, seq: Option<i64>) {
-        let conflict = self
-            .holders(context_of(&version.subject), version.id)
-            .find(|other| other.subject != version.subject || other.number != version.number);
+        let holders = self.holders(context_of(&version.subject), version.id);
+        let conflict = holders.take(2).find(|holder| holder.definition.text != version.definition.text).cloned();
 
-        if let Some(other) = conflict.filter(|other| other.definition.text != version.definition.text).cloned() {
-            if seq.is_none() {
-                let offset = version.offset;
-                return tracing::warn!(
-                    offset,
+        match conflict {
+            None => self.insert(version),
+            Some(holder) if seq.is_some() => {
+                self.remove(&holder.subject, holder.number);
+                self.insert(version);
+            }
+            Some(holder) => {
+                // A registry may print the text anew when it deletes the version.
+                if version.is_deleted && holder.subject == version.subject && holder.number == version.number {
+                    self.insert(holder.deleted());
+                }
+                tracing::warn!(
+                    offset = version.offset,
                     id = version.id,
                     "skipped a record of _schemas that gives an id another schema"
                 );
+                self.conflicts.insert_mut((version.subject.to_string(), version.number));
             }
-            self.remove(&other.subject, other.number);
         }
-        self.insert(version);
     }
 
     fn insert(&mut self, mut version: Version) {
@@ -167,6 +177,10 @@ impl State {
     }
 
     fn remove(&mut self, subject: &str, number: i32) {
+        if !self.conflicts.is_empty() {
+            self.conflicts.remove_mut(&(subject.to_owned(), number));
+        }
+
         let Some(version) = self.version(subject, number).cloned() else { return };
         if let Some(versions) = self.subjects.get_mut(subject) {
             versions.remove_mut(&number);

@@ -28,6 +28,8 @@ pub(crate) struct Derived {
     pub canonical: [u8; 32],
     /// Likewise, with the references inline.
     pub resolved: Option<[u8; 32]>,
+    /// Likewise, normalized. Only for Protobuf with custom options, whose spellings earlier releases kept.
+    pub normalized: Option<[u8; 32]>,
     pub record_names: Vec<String>,
 }
 

@@ -31,7 +31,7 @@ pub struct Snapshot {
 }
 
 pub struct Follower {
-    pub(super) cluster: Cluster,
+    pub cluster: Cluster,
     /// `None` until the topic has been read to its end once.
     snapshots: watch::Sender<Option<Arc<Snapshot>>>,
     is_wanted: watch::Sender<bool>,
@@ -70,6 +70,12 @@ impl Follower {
 
         let found = self.wait_for(CATCH_UP_WAIT, |it| it.leadership == leadership && it.end >= end).await;
         found.ok_or_else(|| ClusterError::Retriable("this broker has not read it to its end yet".to_owned()))
+    }
+
+    /// Waits until the topic has records that the registry has skipped.
+    pub async fn with_conflicts(&self) -> Option<Arc<Snapshot>> {
+        let mut snapshots = self.snapshots.subscribe();
+        snapshots.wait_for(|snapshot| snapshot.as_ref().is_some_and(|it| it.state.has_conflicts())).await.ok()?.clone()
     }
 
     pub(super) async fn wait_for(

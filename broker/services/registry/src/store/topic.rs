@@ -6,17 +6,16 @@ use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::config::{BrokerDefaults, TopicConfig};
 use millrace_metadata::features::{self, SCHEMA_REGISTRY};
 use millrace_metadata::names::SCHEMAS;
+use millrace_metadata::schemas_topic::CONFIGS;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply, TopicId, TopicImage};
 
 const PARTITION: i32 = 0;
-/// Holds the largest schema with every character escaped.
-const MAX_BATCH_BYTES: usize = 8 << 20;
 
 /// While it stays the same, the committed log only grows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
     pub topic: TopicId,
-    epoch: i32,
+    pub epoch: i32,
 }
 
 impl Leadership {
@@ -66,16 +65,8 @@ pub fn check_writable(image: &Image, defaults: &BrokerDefaults) -> Result<(), Cl
 
 /// Succeeds also if another broker was first.
 pub async fn create(cluster: &Cluster, min_replicas: i16) -> Result<(), ClusterError> {
-    let max_batch = MAX_BATCH_BYTES.to_string();
-    let configs = [
-        ("cleanup.policy", "compact"),
-        ("compression.type", "producer"),
-        ("max.message.bytes", &max_batch),
-        ("unclean.leader.election.enable", "false"),
-    ];
-
     // The first client of a starting cluster would leave the registry with one replica.
-    let topic = cluster.new_topic(SCHEMAS, PARTITION + 1, &configs);
+    let topic = cluster.new_topic(SCHEMAS, PARTITION + 1, &CONFIGS);
     if topic.replication_factor < min_replicas {
         let why = format!("it needs {min_replicas} brokers; start them, or lower offsets.topic.replication.factor");
         return Err(ClusterError::Retriable(why));

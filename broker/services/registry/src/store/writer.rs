@@ -12,9 +12,10 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::follower::{Follower, Snapshot};
+use super::issued_ids;
 use super::topic::{self, Leadership};
 use crate::error::{Code, RegistryError, Result};
-use crate::state::Record;
+use crate::state::{IdTotals, Record};
 
 /// Clients time out after 30 s or more.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
@@ -30,6 +31,8 @@ pub struct Decision {
     pub snapshot: Arc<Snapshot>,
     /// Empty if nothing changes.
     pub records: Vec<Record>,
+    /// After these records, if they issue an id.
+    pub id_totals: Option<IdTotals>,
     pub response: Vec<u8>,
 }
 
@@ -141,6 +144,10 @@ impl Writer {
         };
         if Leadership::of(&image) != decision.snapshot.leadership {
             return Ok(false);
+        }
+
+        if let Some(totals) = decision.id_totals {
+            issued_ids::store(cluster, &image, &decision.snapshot, totals).await?;
         }
 
         // It stays in doubt if this future is dropped.

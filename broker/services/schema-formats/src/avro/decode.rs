@@ -5,16 +5,17 @@ use std::fmt::Write;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use super::logical::{Logical, MAX_DECIMAL_BYTES, decimal_text};
+use super::logical::{Logical, MAX_DECIMAL_BYTES};
 use super::model::{AvroSchema, Kind, Type, TypeId};
 use crate::error::DataError;
 use crate::json::write_string;
-use crate::limits::{MAX_DECODED_BYTES, MAX_VALUE_DEPTH};
+use crate::limits::MAX_VALUE_DEPTH;
+use crate::numbers::decimal_text;
 use crate::shape::Purpose;
 
 impl AvroSchema {
-    pub(crate) fn decode(&self, bytes: &[u8], purpose: Purpose) -> Result<String, DataError> {
-        let mut reader = Reader { schema: self, rest: bytes, out: String::new(), purpose };
+    pub(crate) fn decode(&self, bytes: &[u8], purpose: Purpose, max_bytes: usize) -> Result<String, DataError> {
+        let mut reader = Reader { schema: self, rest: bytes, out: String::new(), purpose, max_bytes };
         match &self.types[self.root] {
             // Confluent's serializers write top-level bytes without their length.
             Type { kind: Kind::Bytes, logical, .. } => reader.binary(bytes.len(), *logical)?,
@@ -34,6 +35,7 @@ struct Reader<'a> {
     rest: &'a [u8],
     out: String,
     purpose: Purpose,
+    max_bytes: usize,
 }
 
 impl<'a> Reader<'a> {
@@ -42,8 +44,8 @@ impl<'a> Reader<'a> {
             return Err(DataError(format!("the value has more than {MAX_VALUE_DEPTH} levels of nesting")));
         }
         // This also bounds the time, because a value of no bytes still prints some.
-        if self.out.len() > MAX_DECODED_BYTES {
-            return Err(DataError(format!("the value has more than {MAX_DECODED_BYTES} bytes as JSON")));
+        if self.out.len() > self.max_bytes {
+            return Err(DataError(format!("the value has more than {} bytes as JSON", self.max_bytes)));
         }
 
         let own = &self.schema.types[id];
@@ -103,7 +105,13 @@ impl<'a> Reader<'a> {
         let start = self.out.len();
         self.value(branch, depth)?;
 
-        let overlap = union.overlap.as_ref().filter(|_| self.purpose == Purpose::Text);
+        // In a column, only base64 would be taken for another value.
+        let is_binary =
+            matches!(self.schema.types[branch], Type { kind: Kind::Bytes | Kind::Fixed(_), logical: None, .. });
+        let overlap = union
+            .overlap
+            .as_ref()
+            .filter(|it| self.purpose == Purpose::Text || (is_binary && it.labels.contains("string")));
         if self.schema.is_labelled(union, branch)
             || overlap.is_some_and(|it| it.needs_label(branch, &self.out[start..]))
         {

@@ -5,13 +5,14 @@ use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
 use millrace_records::record::put_varlong;
 
-use super::logical::{Logical, decimal_bytes, decimal_text};
+use super::logical::Logical;
 use super::model::{AvroSchema, Field, Kind, Type, TypeId};
 use super::unions::Literal;
 use crate::comparison::Effort;
 use crate::error::{DataError, excerpt};
 use crate::json::{Json, Members};
 use crate::limits::{MAX_DECODED_BYTES, MAX_VALUE_DEPTH};
+use crate::numbers::{self, decimal_bytes, whole_digits};
 
 impl AvroSchema {
     pub fn encode(&self, value: &Json, out: &mut Vec<u8>) -> Result<(), DataError> {
@@ -206,24 +207,13 @@ impl Writer<'_> {
 
 /// Also `1200.0` and `12e2`.
 fn whole_number(value: &Json) -> Option<i64> {
-    const MAX_DIGITS: u32 = 19;
-
     let Json::Number(digits) = value else { return None };
-    digits.parse().ok().or_else(|| decimal_text(&decimal_bytes(digits, MAX_DIGITS, 0)?, 0).parse().ok())
+    digits.parse().ok().or_else(|| whole_digits(digits)?.parse().ok())
 }
 
-/// False if a number has become an infinity or zero, or a whole one has been rounded.
 fn holds(value: &Json, parsed: impl Into<f64> + std::fmt::Display) -> bool {
-    let Json::Number(digits) = value else { return true };
-    let whole = digits.strip_suffix(".0").unwrap_or(digits);
-    if Literal::of(whole) == Some(Literal::Integer) {
-        return whole == parsed.to_string() || whole == format!("{parsed:.0}");
-    }
-
-    let parsed: f64 = parsed.into();
-    let mut mantissa = digits.bytes().take_while(|digit| !matches!(digit, b'e' | b'E'));
-
-    parsed.is_finite() && (parsed != 0.0 || !mantissa.any(|digit| matches!(digit, b'1'..=b'9')))
+    let (Json::Number(digits) | Json::Text(digits)) = value else { return true };
+    numbers::holds(digits, parsed)
 }
 
 fn is_uuid(own: &Type) -> bool {

@@ -4,9 +4,9 @@ use jiff::civil::{Date, DateTime, Time, date};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
-use num_bigint::{BigInt, Sign};
 
 use crate::json::{Json, Members};
+use crate::numbers::has_leap_second;
 
 const EPOCH: Date = date(1970, 1, 1);
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -92,13 +92,14 @@ fn local(text: &str) -> Option<DateTime> {
     let pieces = Pieces::parse(text).ok()?;
     let is_local = pieces.to_numeric_offset().is_none_or(|offset| offset == Offset::UTC)
         && pieces.time_zone_annotation().is_none();
-    text.parse().ok().filter(|_| is_local)
+    text.parse().ok().filter(|_| is_local && !has_leap_second(text))
 }
 
 /// A `Timestamp` ends a day before the last `DateTime`.
 fn utc(text: &str) -> Option<DateTime> {
     match text.strip_suffix('Z') {
         Some(rest) => local(rest),
+        None if has_leap_second(text) => None,
         None => Some(Offset::UTC.to_datetime(text.parse::<Timestamp>().ok()?)),
     }
 }
@@ -110,39 +111,4 @@ fn nanos_per_unit(digits: u32) -> i128 {
 fn duration(nanos: i128) -> Option<SignedDuration> {
     let seconds = i64::try_from(nanos / NANOS_PER_SECOND).ok()?;
     Some(SignedDuration::new(seconds, (nanos % NANOS_PER_SECOND) as i32))
-}
-
-/// A two's complement number as a JSON number with `scale` digits after the point.
-pub fn decimal_text(bytes: &[u8], scale: u32) -> String {
-    let number = BigInt::from_signed_bytes_be(bytes);
-    let sign = if number.sign() == Sign::Minus { "-" } else { "" };
-    let scale = scale as usize;
-    let digits = format!("{:0>width$}", number.magnitude().to_string(), width = scale + 1);
-
-    let (whole, fraction) = digits.split_at(digits.len() - scale);
-    if scale == 0 { format!("{sign}{whole}") } else { format!("{sign}{whole}.{fraction}") }
-}
-
-/// The inverse of [`decimal_text`]. `None` unless the number fits without rounding.
-pub fn decimal_bytes(text: &str, precision: u32, scale: u32) -> Option<Vec<u8>> {
-    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |rest| ("-", rest));
-    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let digits = format!("{whole}{fraction}");
-    if digits.is_empty() || !digits.bytes().all(|digit| digit.is_ascii_digit()) {
-        return None;
-    }
-
-    let significant = digits.trim_matches('0');
-    if significant.is_empty() {
-        return Some(vec![0]);
-    }
-
-    let trailing_zeros = digits.len() - digits.trim_end_matches('0').len();
-    let shift = i64::from(exponent.parse::<i16>().ok()?) + i64::from(scale) - fraction.len() as i64;
-    let zeros = usize::try_from(shift + trailing_zeros as i64).ok()?;
-    if significant.len() + zeros > precision as usize {
-        return None;
-    }
-    Some(format!("{sign}{significant}{}", "0".repeat(zeros)).parse::<BigInt>().ok()?.to_signed_bytes_be())
 }

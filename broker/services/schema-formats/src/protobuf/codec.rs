@@ -1,43 +1,77 @@
-//! Converts between Protobuf messages and JSON. The path of the message's type precedes its bytes.
-//!
-//! ```text
-//! count:varint index:varint*  │  0 for the first message of the file
-//! ```
+//! Converts between Protobuf records and JSON.
 
-use bytes::Bytes;
-use millrace_records::record::{SliceSource, Source, put_varint, read_varint};
-use prost_reflect::{DynamicMessage, MessageDescriptor};
+use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
 
+use super::indexes::{self, MAX_CANDIDATES};
+use super::json::{PackedTypes, Writer};
 use super::schema::ProtobufSchema;
-use super::{json, wire};
+use super::similar_names::WrittenName;
+use super::{input, wire};
 use crate::error::{DataError, excerpt};
+use crate::json::Json;
+use crate::limits::MAX_DECODED_BYTES;
 
-/// A parsed message can take fifty times its size.
+/// The list of a message's fields can take twenty times its size.
 const MAX_MESSAGE_BYTES: usize = 4 << 20;
 
-impl ProtobufSchema {
-    /// The type that a payload names, and the rest of the payload.
-    pub fn message_of<'a>(&self, payload: &'a [u8]) -> Result<(MessageDescriptor, &'a [u8]), DataError> {
-        let unknown = || DataError::new("the message indexes name no message of the schema");
-        let mut source = SliceSource::new(payload);
-        let mut next = || read_varint(&mut source).ok().and_then(|it| usize::try_from(it).ok()).ok_or_else(unknown);
+pub struct Interpretation {
+    pub kind: MessageDescriptor,
+    pub json: String,
+    /// The other messages that the record may be, by their full names.
+    pub alternatives: Vec<String>,
+}
 
-        let count = next()?;
-        let mut message = self.file.messages().nth(if count == 0 { 0 } else { next()? }).ok_or_else(unknown)?;
-        for _ in 1..count {
-            message = child_at(&message, next()?).ok_or_else(unknown)?;
+impl ProtobufSchema {
+    /// The type that [`ProtobufSchema::decode`] gives a payload.
+    pub fn message_of(&self, payload: &[u8]) -> Option<MessageDescriptor> {
+        match indexes::read(&self.file, payload) {
+            Some((mut candidates, _)) if candidates.len() == 1 => candidates.pop(),
+            _ => self.decode(payload, &|_| None, MAX_DECODED_BYTES).ok().map(|it| it.kind),
         }
-        Ok((message, &payload[source.position() as usize..]))
     }
 
-    pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
+    /// Of the messages that the payload may name, it takes the first that has all its fields.
+    pub fn decode(
+        &self,
+        payload: &[u8],
+        types: PackedTypes<'_>,
+        max_bytes: usize,
+    ) -> Result<Interpretation, DataError> {
         if payload.len() > MAX_MESSAGE_BYTES {
             return Err(DataError(format!("the message has more than {MAX_MESSAGE_BYTES} bytes")));
         }
 
-        let (kind, bytes) = self.message_of(payload)?;
-        let message = DynamicMessage::decode(kind, Bytes::copy_from_slice(bytes)).map_err(DataError::new)?;
-        json::write(&message, self.written_name)
+        // KafkaJS's serializer writes no indexes.
+        let indexed = indexes::read(&self.file, payload);
+        let has_indexes = indexed.is_some();
+        let (candidates, bytes) =
+            indexed.unwrap_or_else(|| (self.file.messages().take(MAX_CANDIDATES).collect(), payload));
+
+        let mut writer = Writer::new(self.written_name, types, max_bytes);
+        let mut exact: Option<Interpretation> = None;
+        let mut inexact = None;
+        for kind in candidates {
+            match (writer.write(&kind, bytes), &mut exact) {
+                (Err(error), _) if writer.is_exhausted => return Err(error),
+                (Ok(it), Some(first)) if !it.has_unknown_fields => first.alternatives.push(kind.full_name().to_owned()),
+                (_, Some(_)) => {}
+                (Ok(it), None) if !it.has_unknown_fields => exact = Some(Interpretation::of(kind, it.json)),
+                (written, None) => _ = inexact.get_or_insert(written.map(|it| Interpretation::of(kind, it.json))),
+            }
+        }
+
+        let Some(mut exact) = exact else {
+            let unknown = DataError::new("the message indexes name no message of the schema");
+            return inexact.filter(|_| has_indexes).unwrap_or(Err(unknown));
+        };
+        // The most likely message may have gained fields that the schema lacks.
+        exact.alternatives.extend(inexact.and_then(Result::ok).map(|it| it.kind.full_name().to_owned()));
+        Ok(exact)
+    }
+
+    /// For an `Any` of another schema.
+    pub fn packed_type(&self, name: &str) -> Option<(MessageDescriptor, WrittenName)> {
+        Some((self.file.parent_pool().get_message_by_name(name)?, self.written_name))
     }
 
     /// By its full or its simple name. Without a name, the first one.
@@ -51,25 +85,30 @@ impl ProtobufSchema {
         })
     }
 
-    pub fn encode(kind: &MessageDescriptor, json: &str, out: &mut Vec<u8>) -> Result<(), DataError> {
-        let mut deserializer = serde_json::Deserializer::from_str(json);
-        let message = DynamicMessage::deserialize(kind.clone(), &mut deserializer).map_err(DataError::new)?;
-        deserializer.end().map_err(DataError::new)?;
+    pub fn encode(kind: &MessageDescriptor, mut json: Json, out: &mut Vec<u8>) -> Result<(), DataError> {
+        input::make_exact(&Kind::Message(kind.clone()), &mut json)?;
+        let message = deserialize(kind, &json).map_err(|error| locate(kind, &json).unwrap_or(error))?;
 
-        // A descriptor's path alternates between the kind of an element and its index.
-        let indexes: Vec<i32> = kind.path().iter().skip(1).step_by(2).copied().collect();
-        let indexes = if indexes == [0] { &[][..] } else { &indexes };
-        put_varint(out, indexes.len() as i32);
-        for index in indexes {
-            put_varint(out, *index);
-        }
+        indexes::write(kind, out);
         out.extend(wire::encode(message)?);
         Ok(())
     }
 }
 
-/// No record is the entry of a map, so an index that names one is from a client that does not count those.
-fn child_at(parent: &MessageDescriptor, index: usize) -> Option<MessageDescriptor> {
-    let counted = parent.child_messages().nth(index).filter(|child| !child.is_map_entry());
-    counted.or_else(|| parent.child_messages().filter(|child| !child.is_map_entry()).nth(index))
+impl Interpretation {
+    fn of(kind: MessageDescriptor, json: String) -> Interpretation {
+        Interpretation { kind, json, alternatives: Vec::new() }
+    }
+}
+
+fn deserialize(kind: &MessageDescriptor, json: &Json) -> Result<DynamicMessage, DataError> {
+    DynamicMessage::deserialize(kind.clone(), json.to_value()).map_err(DataError::new)
+}
+
+/// The error of the first field that fails alone, because the library names none.
+fn locate(kind: &MessageDescriptor, json: &Json) -> Option<DataError> {
+    json.as_object()?.iter().find_map(|(name, value)| {
+        let alone = Json::object([(name.clone(), value.clone())].into());
+        Some(deserialize(kind, &alone).err()?.within(excerpt(name)))
+    })
 }

@@ -28,14 +28,22 @@ pub fn decode(text: &str) -> Option<Serialized> {
 impl Serialized {
     /// `pool` has `descriptor.proto`. Custom options that it does not define are dropped.
     pub fn to_text(&self, pool: &DescriptorPool) -> Result<String, SchemaError> {
-        let invalid = |error: prost::DecodeError| SchemaError::Invalid(format!("invalid descriptor: {error}"));
-        let kind = pool.get_message_by_name("google.protobuf.FileDescriptorProto");
-        let kind = kind.unwrap_or_else(|| FileDescriptorProto::default().descriptor());
-
-        let mut file = DynamicMessage::decode(kind, &self.bytes[..]).map_err(invalid)?;
-        uninterpret(&mut file).map_err(invalid)?;
-        Ok(print(&ProtoFile::new(file.transcode_to().map_err(invalid)?)?))
+        Ok(print(&with_written_options(&self.bytes, pool)?))
     }
+}
+
+/// A serialized file, with one spelling of each option.
+pub fn with_written_options(bytes: &[u8], pool: &DescriptorPool) -> Result<ProtoFile, SchemaError> {
+    let kind = pool.get_message_by_name("google.protobuf.FileDescriptorProto");
+    let kind = kind.unwrap_or_else(|| FileDescriptorProto::default().descriptor());
+
+    let mut file = DynamicMessage::decode(kind, bytes).map_err(invalid)?;
+    uninterpret(&mut file).map_err(invalid)?;
+    ProtoFile::new(file.transcode_to().map_err(invalid)?)
+}
+
+fn invalid(error: prost::DecodeError) -> SchemaError {
+    SchemaError::Invalid(format!("invalid descriptor: {error}"))
 }
 
 /// Gives all options below `element` the form in which the parser returns them.
@@ -84,7 +92,10 @@ fn members(message: &DynamicMessage) -> String {
     let member = |(field, value): (prost_reflect::FieldDescriptor, &Value)| {
         format!("{} : {}", field.name(), tokens(&field.kind(), value))
     };
-    message.fields().map(member).collect::<Vec<_>>().join(" ")
+    let extensions = message
+        .extensions()
+        .map(|(field, value)| format!("[ {} ] : {}", field.full_name(), tokens(&field.kind(), value)));
+    message.fields().map(member).chain(extensions).collect::<Vec<_>>().join(" ")
 }
 
 fn tokens(kind: &Kind, value: &Value) -> String {

@@ -125,6 +125,10 @@ fn has_entry_fields(entry: &DescriptorProto) -> bool {
 /// Only the error's `Debug` form has the position, as `name:line:column: `.
 fn syntax_error(name: &str, error: &protox::Error) -> SchemaError {
     let located = format!("{error:?}");
+    if located.contains("found 'edition'") || located.contains("unknown syntax 'editions'") {
+        return SchemaError::invalid("Protobuf editions are not supported; use the syntax proto2 or proto3");
+    }
+
     let mut position = located.strip_prefix(name).unwrap_or_default().split(':').skip(1).map(str::parse::<usize>);
     match (position.next(), position.next()) {
         (Some(Ok(line)), Some(Ok(column))) => SchemaError::Invalid(format!("line {line}, column {column}: {error}")),

@@ -4,8 +4,11 @@ mod builtin;
 mod codec;
 mod compatibility;
 mod descriptor;
+mod fields;
 mod file;
 mod imports;
+mod indexes;
+mod input;
 mod json;
 mod normalize;
 mod options;
@@ -15,4 +18,6 @@ mod shape;
 mod similar_names;
 mod wire;
 
+pub use json::PackedTypes;
 pub use schema::ProtobufSchema;
+pub use similar_names::WrittenName;

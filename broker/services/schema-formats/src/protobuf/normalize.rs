@@ -1,13 +1,19 @@
 //! Sorts what has no order in a Protobuf file, and qualifies its type names.
 
-use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto};
+use prost_reflect::FileDescriptor;
+use prost_reflect::prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
+};
 
 use super::file::ProtoFile;
-use super::options;
+use super::{descriptor, options};
 
 /// `resolved` is the same file from the descriptor pool.
-pub fn normalized(written: &ProtoFile, resolved: &FileDescriptorProto) -> ProtoFile {
+pub fn normalized(written: &ProtoFile, resolved: &FileDescriptor) -> ProtoFile {
     let mut file = written.clone();
+    merge_custom_options(&mut file, resolved);
+    let resolved = resolved.file_descriptor_proto();
+
     // It has succeeded for `resolved`.
     let _ = file.interpret_map_entries();
     file.for_each_option_list(&mut |listed| listed.sort_by_cached_key(options::name));
@@ -24,6 +30,39 @@ pub fn normalized(written: &ProtoFile, resolved: &FileDescriptorProto) -> ProtoF
         method.output_type.clone_from(&resolved.output_type);
     }
     file
+}
+
+/// Gives `(rules).min = 1` and `(shop.rules) = {min: 1}` one form. If the imports do not define all options, the pool has
+/// none of them, and they stay as they are.
+fn merge_custom_options(file: &mut ProtoFile, resolved: &FileDescriptor) {
+    let count = custom_options(file).len();
+    if count == 0 {
+        return;
+    }
+
+    let interpreted = descriptor::with_written_options(&resolved.encode_to_vec(), resolved.parent_pool());
+    let merged = interpreted.map(|mut file| custom_options(&mut file)).ok().filter(|merged| merged.len() == count);
+    let Some(mut merged) = merged.map(Vec::into_iter) else { return };
+
+    file.for_each_option_list(&mut |listed| {
+        if listed.iter().any(is_custom) {
+            listed.retain(|option| !is_custom(option));
+            listed.extend(merged.next().into_iter().flatten());
+        }
+    });
+}
+
+/// Of each element that has some.
+fn custom_options(file: &mut ProtoFile) -> Vec<Vec<UninterpretedOption>> {
+    let mut lists: Vec<Vec<_>> = Vec::new();
+    file.for_each_option_list(&mut |listed| lists.push(listed.iter().filter(|it| is_custom(it)).cloned().collect()));
+
+    lists.retain(|list| !list.is_empty());
+    lists
+}
+
+fn is_custom(option: &UninterpretedOption) -> bool {
+    option.name.first().is_some_and(|part| part.is_extension)
 }
 
 fn sort_imports(proto: &mut FileDescriptorProto) {

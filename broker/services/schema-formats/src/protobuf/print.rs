@@ -1,6 +1,6 @@
 //! Prints a Protobuf file without its comments, in the layout that Confluent's registry stores.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use indexmap::IndexMap;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
@@ -135,10 +135,17 @@ impl Printer {
         }
 
         let mut nested = by_name(&message.nested_type);
-        self.section(members.remove(&None).unwrap_or_default(), |own, field| own.field(field, &mut nested));
+        let groups = message.field.iter().chain(&message.extension).filter_map(group_name).collect();
+        self.section(members.remove(&None).unwrap_or_default(), |own, field| {
+            own.messages_before_group(&groups, field, &mut nested);
+            own.field(field, &mut nested);
+        });
         let oneofs =
             message.oneof_decl.iter().zip(0..).filter_map(|(it, index)| Some((it, members.remove(&Some(index))?)));
         self.section(oneofs, |own, (oneof, fields)| {
+            for field in &fields {
+                own.messages_before_group(&groups, field, &mut nested);
+            }
             own.block(&format!("oneof {}", oneof.name()), |own| {
                 own.section(options!(oneof), Printer::option);
                 own.section(fields, |own, field| own.field(field, &mut nested));
@@ -152,6 +159,19 @@ impl Printer {
         });
         self.extensions(&message.extension, &mut nested);
         self.types(&nested, &message.enum_type);
+    }
+
+    /// A group declares a nested type, and the indexes in records count those in their order.
+    fn messages_before_group(&mut self, groups: &HashSet<&str>, field: &FieldDescriptorProto, nested: &mut Nested<'_>) {
+        let Some(position) = group_name(field).and_then(|name| nested.get_index_of(name)).filter(|at| *at > 0) else {
+            return;
+        };
+
+        let earlier = nested.values().take(position).filter(|it| !is_map_entry(it) && !groups.contains(it.name()));
+        for message in earlier.copied().collect::<Vec<_>>() {
+            nested.shift_remove(message.name());
+            self.block(&format!("message {}", message.name()), |own| own.message(message));
+        }
     }
 
     fn extensions(&mut self, fields: &[FieldDescriptorProto], nested: &mut Nested<'_>) {
@@ -219,6 +239,10 @@ impl Printer {
             self.block(&head, |own| own.section(options!(method), Printer::option));
         }
     }
+}
+
+fn group_name(field: &FieldDescriptorProto) -> Option<&str> {
+    field.type_name().rsplit('.').next().filter(|_| field.r#type() == Type::Group)
 }
 
 fn type_name(field: &FieldDescriptorProto) -> String {

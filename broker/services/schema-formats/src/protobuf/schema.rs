@@ -31,7 +31,7 @@ impl ProtobufSchema {
     pub fn print(&self, style: Style) -> String {
         match style {
             Style::Canonical | Style::Resolved => print(&self.written),
-            Style::Normalized => print(&normalized(&self.written, self.file.file_descriptor_proto())),
+            Style::Normalized => print(&normalized(&self.written, &self.file)),
             Style::Serialized if self.written_name == WrittenName::JsonName => STANDARD
                 .encode(similar_names::restore(self.file.file_descriptor_proto(), &self.written).encode_to_vec()),
             Style::Serialized => STANDARD.encode(self.file.encode_to_vec()),

@@ -12,7 +12,7 @@ impl ProtobufSchema {
     /// Of the message that `payload` names, or else of the first one.
     pub fn shape(&self, payload: Option<&[u8]>) -> Shape {
         let named = self.message_of(payload.unwrap_or(&[0]));
-        named.map_or(Shape::Any, |(message, _)| self.message_shape(&message, &mut Builder::new()))
+        named.map_or(Shape::Any, |message| self.message_shape(&message, &mut Builder::new()))
     }
 
     fn message_shape(&self, message: &MessageDescriptor, builder: &mut Builder) -> Shape {

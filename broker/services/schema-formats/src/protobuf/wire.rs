@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint};
+use prost::encoding::{WireType, double, encode_key, encode_varint, float};
 use prost_reflect::{Cardinality, DescriptorPool, DynamicMessage, Kind, MessageDescriptor, ReflectMessage, Value};
 
 use crate::error::DataError;
 
+/// A message of the schema that has `any`, or a well-known one.
+pub(super) fn imported_type(any: &MessageDescriptor, name: &str) -> Option<MessageDescriptor> {
+    any.parent_pool().get_message_by_name(name).or_else(|| DescriptorPool::global().get_message_by_name(name))
+}
+
 /// The message in an `Any`, which shares its bytes. `None` if its type is unknown, or does not fit them.
-pub(super) fn unpack(any: &DynamicMessage) -> Option<DynamicMessage> {
+fn unpack(any: &DynamicMessage) -> Option<DynamicMessage> {
     let url = any.get_field_by_name("type_url")?;
     let (_, name) = url.as_str()?.rsplit_once('/')?;
-    let imported = any.descriptor().parent_pool().get_message_by_name(name);
-    let kind = imported.or_else(|| DescriptorPool::global().get_message_by_name(name))?;
-
+    let kind = imported_type(&any.descriptor(), name)?;
     DynamicMessage::decode(kind, any.get_field_by_name("value")?.as_bytes()?.clone()).ok()
 }
 
@@ -30,7 +33,7 @@ pub(super) fn encode(mut message: DynamicMessage) -> Result<Vec<u8>, DataError> 
         message.set_field_by_name("value", Value::Bytes(encode(packed)?.into()));
     }
 
-    let mut fields = BTreeMap::new();
+    let mut fields = negative_zeros(&message);
     for (field, value) in message.take_fields() {
         let slot = Slot { number: field.number(), is_group: field.is_group(), kind: field.kind() };
         let bytes = slot.encode(value, &kind, |alone, value| alone.set_field(&field, value));
@@ -42,6 +45,24 @@ pub(super) fn encode(mut message: DynamicMessage) -> Result<Vec<u8>, DataError> 
         fields.insert(slot.number, bytes.map_err(|error| error.within(field.name()))?);
     }
     Ok(fields.into_values().flatten().collect())
+}
+
+/// By number. The library would omit these fields, because they equal their default.
+fn negative_zeros(message: &DynamicMessage) -> BTreeMap<u32, Vec<u8>> {
+    let mut fields = BTreeMap::new();
+    for field in message.descriptor().fields().filter(|field| !field.supports_presence() && !message.has_field(field)) {
+        let number = field.number();
+        match *message.get_field(&field) {
+            Value::F32(zero) if zero.is_sign_negative() => {
+                float::encode(number, &zero, fields.entry(number).or_insert_with(Vec::new))
+            }
+            Value::F64(zero) if zero.is_sign_negative() => {
+                double::encode(number, &zero, fields.entry(number).or_insert_with(Vec::new))
+            }
+            _ => {}
+        }
+    }
+    fields
 }
 
 /// A field or an extension.

@@ -6,7 +6,8 @@ use crate::avro::AvroSchema;
 use crate::comparison::{Difference, Effort, Policy, Sides};
 use crate::error::{DataError, SchemaError};
 use crate::json_schema::JsonSchema;
-use crate::protobuf::ProtobufSchema;
+use crate::limits::MAX_DECODED_BYTES;
+use crate::protobuf::{PackedTypes, ProtobufSchema};
 use crate::shape::{Purpose, Shape};
 use crate::source::{Checks, SchemaKind, Source, Style};
 
@@ -94,26 +95,39 @@ impl Schema {
     /// # Errors
     /// The payload was not written with this schema, or exceeds a limit.
     pub fn decode(&self, payload: &[u8]) -> Result<String, DataError> {
-        self.decode_for(payload, Purpose::Text)
+        self.decode_for(payload, Purpose::Text, &|_| None, MAX_DECODED_BYTES).map(|(json, _)| json)
     }
 
-    pub(crate) fn decode_for(&self, payload: &[u8], purpose: Purpose) -> Result<String, DataError> {
+    /// If the payload fits several Protobuf messages, it also returns their names, that of the JSON first.
+    pub(crate) fn decode_for(
+        &self,
+        payload: &[u8],
+        purpose: Purpose,
+        types: PackedTypes<'_>,
+        max_bytes: usize,
+    ) -> Result<(String, Vec<String>), DataError> {
         match &self.0 {
-            Parsed::Avro(schema) => schema.decode(payload, purpose),
-            Parsed::Protobuf(schema) => schema.decode(payload),
+            Parsed::Avro(schema) => Ok((schema.decode(payload, purpose, max_bytes)?, Vec::new())),
+            Parsed::Protobuf(schema) => {
+                let mut found = schema.decode(payload, types, max_bytes)?;
+                if !found.alternatives.is_empty() {
+                    found.alternatives.insert(0, found.kind.full_name().to_owned());
+                }
+                Ok((found.json, found.alternatives))
+            }
             Parsed::Json(_) => {
                 let text = str::from_utf8(payload).map_err(DataError::new)?;
                 serde_json::from_str::<IgnoredAny>(text)
                     .map_err(|error| DataError(format!("invalid JSON: {error}")))?;
-                Ok(text.trim_ascii().replace(['\n', '\r', '\t'], " "))
+                Ok((text.trim_ascii().replace(['\n', '\r', '\t'], " "), Vec::new()))
             }
         }
     }
 
-    /// The start of the payload that selects a Protobuf message. Empty for the other kinds.
-    pub(crate) fn message_indexes<'a>(&self, payload: &'a [u8]) -> &'a [u8] {
-        let Parsed::Protobuf(schema) = &self.0 else { return &[] };
-        schema.message_of(payload).map_or(&[], |(_, rest)| &payload[..payload.len() - rest.len()])
+    /// Identifies the Protobuf message of the payload. Empty for the other kinds.
+    pub(crate) fn message_path(&self, payload: &[u8]) -> Vec<i32> {
+        let Parsed::Protobuf(schema) = &self.0 else { return Vec::new() };
+        schema.message_of(payload).map_or_else(Vec::new, |message| message.path().to_vec())
     }
 
     /// For Protobuf, `payload` selects the message. Without one, it is the first.

@@ -5,7 +5,6 @@ pub mod metrics;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use millrace_delivery::scheduler::supervise;
 use millrace_firehose::{API, Firehose, Schemas, rotate_keys};
 use millrace_metadata::document::FIREHOSE_TOPIC_PREFIX;
 use millrace_registry::Caller;
@@ -38,7 +37,7 @@ impl Service for Entry {
 
         let firehose = Firehose::new(aws.cluster.clone(), aws.outputs(&cx.config)?, schemas(&cx.started)?);
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
-        cx.tasks.background.spawn(restarting("firehose-supervisor", firehose.clone(), supervise));
+        cx.tasks.supervise("firehose-supervisor", firehose.clone());
         cx.tasks.background.spawn(restarting("firehose-key-rotation", firehose.clone(), rotate_keys));
 
         aws.apis.push(API.serve(&firehose));

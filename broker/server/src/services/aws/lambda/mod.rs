@@ -4,9 +4,7 @@ pub mod metrics;
 
 use std::sync::Arc;
 
-use millrace_delivery::scheduler::supervise;
 use millrace_lambda::{API, Lambda};
-use millrace_tasks::restarting;
 
 use crate::error::StartError;
 use crate::metrics::Page;
@@ -25,7 +23,7 @@ impl Service for Entry {
         let Some(aws) = &mut cx.aws else { return Ok(()) };
 
         let lambda = Lambda::new(aws.cluster.clone(), aws.outputs(&cx.config)?, cx.config.aws.lambda_memory_bytes);
-        cx.tasks.background.spawn(restarting("lambda-supervisor", lambda.clone(), supervise));
+        cx.tasks.supervise("lambda-supervisor", lambda.clone());
 
         aws.apis.push(API.serve(&lambda));
         self.0 = Some(lambda);

@@ -1,11 +1,12 @@
 //! A table's definition: how it is read, changed and described.
 
 use millrace_aws::tags::Tags;
-use millrace_aws::{Call, Error, Timestamp};
+use millrace_aws::{Call, Error, Timestamp, Volumes};
 use millrace_aws_model::dynamodb::{
     AttributeDefinition, BillingMode, BillingModeSummary, GlobalSecondaryIndexDescription, IndexStatus,
     KeySchemaElement, KeyType, Projection, ProjectionType, ProvisionedThroughput, ProvisionedThroughputDescription,
-    ScalarAttributeType, TableDescription, TableStatus, TableWarmThroughputDescription,
+    ScalarAttributeType, SseDescription, SseSpecification, SseStatus, SseType, TableDescription, TableStatus,
+    TableWarmThroughputDescription,
 };
 use millrace_leases::{Command, Definition, Description, Index, Outcome, Refusal};
 use serde::{Deserialize, Serialize};
@@ -28,6 +29,9 @@ pub struct Details {
     pub is_protected: bool,
     pub recovery_days: Option<i64>,
     pub tags: Tags,
+    /// From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<SseSpecification>,
 }
 
 pub struct Table {
@@ -89,10 +93,12 @@ impl Table {
         Table::replace(service, name, decide).await
     }
 
-    pub fn describe(&self, call: &Call, status: TableStatus) -> TableDescription {
+    pub fn describe(&self, call: &Call, volumes: Volumes, status: TableStatus) -> TableDescription {
         let Description { definition, items, bytes, .. } = &self.description;
         let created = Timestamp(self.details.created_ms);
-        let attributes = [&definition.key].into_iter().chain(definition.index.as_ref().map(|index| &index.attribute));
+        let sort_key = definition.sort_key.as_ref();
+        let indexed = definition.index.as_ref().map(|index| &index.attribute).filter(|name| Some(*name) != sort_key);
+        let attributes = [&definition.key].into_iter().chain(sort_key).chain(indexed);
         let string = |name: &String| AttributeDefinition {
             attribute_name: name.clone(),
             attribute_type: ScalarAttributeType::S,
@@ -109,7 +115,13 @@ impl Table {
             table_status: Some(status),
             creation_date_time: Some(created),
             attribute_definitions: Some(attributes.map(string).collect()),
-            key_schema: Some(vec![key(&definition.key, KeyType::Hash)]),
+            key_schema: Some(
+                [key(&definition.key, KeyType::Hash)]
+                    .into_iter()
+                    .chain(sort_key.map(|name| key(name, KeyType::Range)))
+                    .collect(),
+            ),
+            sse_description: volumes.shown(self.details.encryption.as_ref()).map(encryption),
             billing_mode_summary: self.details.capacity.is_none().then_some(on_demand),
             provisioned_throughput: Some(capacity(self.details.capacity.as_ref())),
             warm_throughput: Some(TableWarmThroughputDescription { status: Some(status), ..Default::default() }),
@@ -144,6 +156,15 @@ fn capacity(given: Option<&ProvisionedThroughput>) -> ProvisionedThroughputDescr
         number_of_decreases_today: Some(0),
         read_capacity_units: Some(given.map_or(0, |given| given.read_capacity_units)),
         write_capacity_units: Some(given.map_or(0, |given| given.write_capacity_units)),
+        ..Default::default()
+    }
+}
+
+fn encryption(given: &SseSpecification) -> SseDescription {
+    SseDescription {
+        status: Some(SseStatus::Enabled),
+        sse_type: Some(SseType::Kms),
+        kms_master_key_arn: given.kms_master_key_id.clone(),
         ..Default::default()
     }
 }

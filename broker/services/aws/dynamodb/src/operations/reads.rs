@@ -1,11 +1,14 @@
 //! GetItem, Scan and Query.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::{Call, Error, Response, check_name};
 use millrace_aws_model::dynamodb::{GetItemInput, GetItemOutput, QueryInput, ScanInput, ScanOutput, Select};
 use millrace_leases::limits::PAGE_BYTES;
-use millrace_leases::{Command, Comparator, Condition, Consistency, Outcome, Page, Segment, Selection, Value};
+use millrace_leases::{
+    Command, Comparator, Condition, Consistency, Operand, Outcome, Page, Segment, Selection, Test, Value,
+};
 use millrace_security::{Operation, ResourceKind};
 
 use crate::expression::Placeholders;
@@ -25,6 +28,7 @@ struct Listing {
     limit: Option<usize>,
     is_consistent: Option<bool>,
     filter: Option<String>,
+    projection: Option<String>,
     select: Option<Select>,
     placeholders: Placeholders,
 }
@@ -47,8 +51,11 @@ pub async fn get(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, Err
         consistency: consistency(input.consistent_read),
     };
 
+    let mut placeholders = Placeholders::new(input.expression_attribute_names, None)?;
+    let projection = input.projection_expression.map(|text| placeholders.projection(&text)).transpose()?;
+
     let item = read(&service, &command).await?.items.first().map(values::decode).transpose()?;
-    call.reply(&GetItemOutput { item: item.map(values::attributes) })
+    call.reply(&GetItemOutput { item: item.map(|item| values::projected(item, projection.as_ref())) })
 }
 
 pub async fn scan(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, Error> {
@@ -67,6 +74,7 @@ pub async fn scan(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, Er
         limit: input.limit,
         is_consistent: input.consistent_read,
         filter: input.filter_expression,
+        projection: input.projection_expression,
         select: input.select,
         placeholders: Placeholders::new(input.expression_attribute_names, input.expression_attribute_values)?,
     };
@@ -87,29 +95,64 @@ pub async fn query(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, E
 
     let mut placeholders = Placeholders::new(input.expression_attribute_names, input.expression_attribute_values)?;
     let key = placeholders.condition("KeyConditionExpression", &input.key_condition_expression.unwrap_or_default())?;
-    let Condition::Compare(attribute, Comparator::Equal, Value::Text(value)) = key else {
-        return Err(Error::validation("Lease tables support only the KeyConditionExpression `name = :string`."));
-    };
-
-    let is_reversed = input.scan_index_forward == Some(false);
     let listing = Listing {
         table,
-        selection: Selection::Query { index: input.index_name, attribute, value, is_reversed },
+        selection: selection(key, input.index_name, input.scan_index_forward == Some(false))?,
         after: input.exclusive_start_key,
         limit: input.limit,
         is_consistent: input.consistent_read,
         filter: input.filter_expression,
+        projection: input.projection_expression,
         select: input.select,
         placeholders,
     };
     list(&service, call, listing).await
 }
 
-async fn list(service: &DynamoDb, mut call: Call, listing: Listing) -> Result<Response, Error> {
-    let Listing { table, selection, after, limit, is_consistent, filter, select, mut placeholders } = listing;
-    if select == Some(Select::SpecificAttributes) {
-        return Err(Error::validation("Lease tables do not support SPECIFIC_ATTRIBUTES; read whole items."));
+fn selection(key: Condition, index: Option<String>, is_reversed: bool) -> Result<Selection, Error> {
+    let parts = match key {
+        Condition::Compare(attribute, Comparator::Equal, Value::Text(value)) => {
+            return Ok(Selection::Query { index, attribute, value, is_reversed });
+        }
+        Condition::All(parts) if parts.len() == 2 && index.is_none() => parts,
+        _ => Vec::new(),
+    };
+
+    let conditions: BTreeMap<_, _> =
+        parts.into_iter().filter_map(|part| Some((key_of(&part)?.to_owned(), part))).collect();
+    if conditions.len() != 2 {
+        return Err(Error::validation(
+            "A KeyConditionExpression is `key = :string`, and without an index optionally AND a test of the sort key.",
+        ));
     }
+    Ok(Selection::Range { conditions, is_reversed })
+}
+
+/// The one attribute of a condition that a Query allows.
+fn key_of(condition: &Condition) -> Option<&str> {
+    match condition {
+        Condition::Compare(name, comparator, Value::Text(_)) if *comparator != Comparator::NotEqual => Some(name),
+        Condition::Test(Operand::Path(path), Test::BeginsWith, Operand::Value(Value::Text(_)))
+            if path.steps.is_empty() =>
+        {
+            Some(&path.attribute)
+        }
+        Condition::All(bounds) if bounds.len() == 2 => {
+            key_of(&bounds[0]).filter(|name| Some(*name) == key_of(&bounds[1]))
+        }
+        _ => None,
+    }
+}
+
+async fn list(service: &DynamoDb, mut call: Call, listing: Listing) -> Result<Response, Error> {
+    let Listing { table, selection, after, limit, is_consistent, filter, projection, select, mut placeholders } =
+        listing;
+    if select.is_some_and(|select| (select == Select::SpecificAttributes) != projection.is_some()) {
+        return Err(Error::validation(
+            "A ProjectionExpression goes with Select SPECIFIC_ATTRIBUTES, and with no other.",
+        ));
+    }
+    let projection = projection.map(|text| placeholders.projection(&text)).transpose()?;
     let filter = filter.map_or(Ok(Condition::ALWAYS), |text| placeholders.condition("FilterExpression", &text))?;
     let after = after.map(values::item).transpose()?;
 
@@ -123,7 +166,7 @@ async fn list(service: &DynamoDb, mut call: Call, listing: Listing) -> Result<Re
     for encoded in &page.items {
         let item = values::decode(encoded)?;
         if filter.holds(&item) {
-            items.push(values::attributes(item));
+            items.push(values::projected(item, projection.as_ref()));
         }
     }
 

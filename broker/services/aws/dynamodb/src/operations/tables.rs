@@ -26,17 +26,21 @@ fn unsupported(what: &str) -> Error {
 pub async fn create(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, Error> {
     let input: CreateTableInput = decode(&mut call)?;
     let name = authorize(&call, &input.table_name, Operation::Read)?;
-    check_options(input.stream_specification.as_ref(), input.sse_specification.as_ref())?;
+    check_options(&service, input.stream_specification.as_ref(), input.sse_specification.as_ref())?;
 
     let attributes = input.attribute_definitions.unwrap_or_default();
-    let key = match input.key_schema.as_deref().unwrap_or_default() {
-        [key] => string_key(key, KeyType::Hash, &attributes)?,
-        _ => return Err(unsupported("a KeySchema other than one HASH key")),
+    let (key, sort_key) = match input.key_schema.as_deref().unwrap_or_default() {
+        [key] => (string_key(key, KeyType::Hash, &attributes)?, None),
+        [key, sort] if key.attribute_name != sort.attribute_name => {
+            (string_key(key, KeyType::Hash, &attributes)?, Some(string_key(sort, KeyType::Range, &attributes)?))
+        }
+        _ => return Err(unsupported("a KeySchema other than one HASH key, and another attribute as RANGE key")),
     };
     let mut details = Details {
         created_ms: Timestamp::now().0,
         capacity: capacity(input.billing_mode.unwrap_or(BillingMode::Provisioned), input.provisioned_throughput)?,
         is_protected: input.deletion_protection_enabled.unwrap_or(false),
+        encryption: input.sse_specification.filter(|sse| sse.enabled == Some(true)),
         ..Details::default()
     };
     if let Some(given) = input.tags.filter(|given| !given.is_empty()) {
@@ -44,7 +48,9 @@ pub async fn create(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, 
         tags::add(&mut details.tags, given.into_iter().map(|tag| (tag.key, tag.value))).map_err(invalid)?;
     }
 
-    let definition = Definition { id: uuid::Uuid::new_v4().as_u64_pair().1, key, ..Definition::default() };
+    let creator = service.require_level("Creators").is_ok().then(|| call.holder().caller.to_string());
+    let definition =
+        Definition { id: uuid::Uuid::new_v4().as_u64_pair().1, key, sort_key, creator, ..Definition::default() };
     let mut table = Table { name, description: Description { definition, ..Description::default() }, details };
     for index in input.global_secondary_indexes.unwrap_or_default() {
         let GlobalSecondaryIndex { index_name, key_schema, projection, provisioned_throughput } = index;
@@ -53,16 +59,21 @@ pub async fn create(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, 
     }
 
     service.run(&Command::CreateTable { name: table.name.clone(), definition: table.definition() }).await?;
-    let description = table.describe(&call, TableStatus::Active);
+    let description = table.describe(&call, service.volumes, TableStatus::Active);
     call.reply(&CreateTableOutput { table_description: Some(description) })
 }
 
-fn check_options(stream: Option<&StreamSpecification>, sse: Option<&SseSpecification>) -> Result<(), Error> {
+fn check_options(
+    service: &DynamoDb,
+    stream: Option<&StreamSpecification>,
+    sse: Option<&SseSpecification>,
+) -> Result<(), Error> {
     if stream.is_some_and(|stream| stream.stream_enabled) {
         return Err(unsupported("DynamoDB Streams; remove StreamSpecification"));
     }
     if sse.is_some_and(|sse| sse.enabled == Some(true)) {
-        return Err(unsupported("KMS keys; remove SSESpecification, and encrypt the brokers' volumes"));
+        service.volumes.accept("SSESpecification").map_err(invalid)?;
+        service.require_level("KMS keys of lease tables")?;
     }
     Ok(())
 }
@@ -117,11 +128,14 @@ fn add_index(
 pub async fn update(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, Error> {
     let input: UpdateTableInput = decode(&mut call)?;
     let name = authorize(&call, &input.table_name, Operation::Read)?;
-    check_options(input.stream_specification.as_ref(), input.sse_specification.as_ref())?;
+    check_options(&service, input.stream_specification.as_ref(), input.sse_specification.as_ref())?;
 
     let edit = |table: &mut Table| {
         let details = &mut table.details;
         details.is_protected = input.deletion_protection_enabled.unwrap_or(details.is_protected);
+        if let Some(sse) = &input.sse_specification {
+            details.encryption = Some(sse.clone()).filter(|sse| sse.enabled == Some(true));
+        }
         if input.billing_mode.is_some() || input.provisioned_throughput.is_some() {
             let current =
                 if details.capacity.is_some() { BillingMode::Provisioned } else { BillingMode::PayPerRequest };
@@ -133,7 +147,7 @@ pub async fn update(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, 
         input.global_secondary_index_updates.iter().flatten().try_for_each(|it| update_index(table, it, attributes))
     };
 
-    let description = Table::alter(&service, &name, edit).await?.describe(&call, TableStatus::Active);
+    let description = Table::alter(&service, &name, edit).await?.describe(&call, service.volumes, TableStatus::Active);
     call.reply(&UpdateTableOutput { table_description: Some(description) })
 }
 
@@ -163,7 +177,7 @@ pub async fn describe(service: Arc<DynamoDb>, mut call: Call) -> Result<Response
     let input: DescribeTableInput = decode(&mut call)?;
     let name = authorize(&call, &input.table_name, Operation::Describe)?;
 
-    let description = Table::find(&service, &name).await?.describe(&call, TableStatus::Active);
+    let description = Table::find(&service, &name).await?.describe(&call, service.volumes, TableStatus::Active);
     call.reply(&DescribeTableOutput { table: Some(description) })
 }
 
@@ -180,7 +194,8 @@ pub async fn delete(service: Arc<DynamoDb>, mut call: Call) -> Result<Response, 
         Ok(Command::DeleteTable { name: table.name, id, version })
     };
 
-    let description = Table::replace(&service, &name, decide).await?.describe(&call, TableStatus::Deleting);
+    let description =
+        Table::replace(&service, &name, decide).await?.describe(&call, service.volumes, TableStatus::Deleting);
     call.reply(&DeleteTableOutput { table_description: Some(description) })
 }
 

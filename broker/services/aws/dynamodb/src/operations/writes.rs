@@ -8,7 +8,9 @@ use millrace_aws_model::dynamodb::{
     CancellationReason, ConditionalOperator, DeleteItemInput, PutItemInput, ReturnValue,
     ReturnValuesOnConditionCheckFailure, TransactWriteItem, TransactWriteItemsInput, UpdateItemInput, UpdateItemOutput,
 };
-use millrace_leases::{Action, Changed, Command, Condition, EncodedItem, Outcome, Refusal, Token, Write, codec};
+use millrace_leases::{
+    Action, Changed, Command, Condition, EncodedItem, Outcome, Projection, Refusal, Token, Write, codec,
+};
 use millrace_security::Operation;
 use serde::Serialize;
 
@@ -71,7 +73,7 @@ impl Request {
             (None, Some(expected)) => legacy::condition(expected, self.operator)?,
             (None, None) => Condition::ALWAYS,
         };
-        let action = self.update.map_or(Ok(action), |text| placeholders.updates(&text).map(Action::Update))?;
+        let action = self.update.map_or(Ok(action), |text| placeholders.updates(&text))?;
 
         let write = Write { table, item: values::item(self.item)?, condition, action };
         Ok(Authorized { write, returns_item: self.on_failure == Some(ReturnValuesOnConditionCheckFailure::AllOld) })
@@ -112,9 +114,9 @@ async fn write(
 ) -> Result<Response, Error> {
     let Authorized { write, returns_item } = request.authorize(&call, call.operation, action)?;
     let wanted = wanted.unwrap_or(ReturnValue::None);
-    let updated: Vec<String> = match (&write.action, wanted) {
-        (_, ReturnValue::None | ReturnValue::AllOld) => Vec::new(),
-        (Action::Update(updates) | Action::Amend(updates), _) => updates.keys().cloned().collect(),
+    let updated = match (wanted, write.action.edits()) {
+        (ReturnValue::None | ReturnValue::AllOld, _) | (ReturnValue::AllNew, Some(_)) => None,
+        (_, Some(edits)) => Some(Projection::new(edits.into_iter().map(|(path, _)| path))),
         _ => return Err(Error::validation("ReturnValues can only be ALL_OLD or NONE")),
     };
 
@@ -128,14 +130,13 @@ async fn write(
         }
     };
 
-    let mut attributes = match wanted {
+    let item = match wanted {
         ReturnValue::None => None,
-        ReturnValue::AllOld | ReturnValue::UpdatedOld => returned(old.as_ref())?,
-        ReturnValue::AllNew | ReturnValue::UpdatedNew => returned(new.as_ref())?,
+        ReturnValue::AllOld | ReturnValue::UpdatedOld => old,
+        ReturnValue::AllNew | ReturnValue::UpdatedNew => new,
     };
-    if let (Some(attributes), ReturnValue::UpdatedOld | ReturnValue::UpdatedNew) = (&mut attributes, wanted) {
-        attributes.retain(|name, _| updated.binary_search(name).is_ok());
-    }
+    let attributes =
+        item.as_ref().map(values::decode).transpose()?.map(|item| values::projected(item, updated.as_ref()));
 
     // The outputs of all three operations have this one member.
     call.reply(&UpdateItemOutput { attributes: attributes.filter(|attributes| !attributes.is_empty()) })

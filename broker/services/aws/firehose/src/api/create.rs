@@ -1,6 +1,5 @@
 //! CreateDeliveryStream.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::tags::{self, Tags};
@@ -52,14 +51,15 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
     check(&firehose, &stream, &destination)?;
     call.charge_partitions(usize::from(topic.is_none()))?;
 
-    let mut offsets = BTreeMap::new();
+    let mut progress = Progress { stream_id: stream.id.clone(), ..Progress::default() };
     if let Some(topic) = topic {
         let topic = find_source(&firehose, &stream.source.kind, topic).await?;
         let read_from = request.msk_source_configuration.and_then(|source| source.read_from_timestamp);
-        offsets = topic.start_offsets(read_from.map(|seconds| (seconds * 1000.0).round() as i64)).await?;
+        progress
+            .set_positions(topic.start_positions(read_from.map(|seconds| (seconds * 1000.0).round() as i64)).await?);
         stream.source.topic = Some(topic.id.to_string());
     }
-    let progress = Progress { stream_id: stream.id.clone(), owner: None, offsets, plan: None, error: None };
+
     let attempt = || async {
         let cluster = &firehose.cluster;
         let progress_key = format!("{PROGRESS}{name}");

@@ -9,11 +9,12 @@ use millrace_aws_model::firehose::{
     DescribeDeliveryStreamOutput, FailureDescription, KinesisStreamSourceDescription, ListDeliveryStreamsInput,
     ListDeliveryStreamsOutput, MskSourceDescription, SourceDescription,
 };
+use millrace_client::admin::status_text::redact_delivery_error;
 use millrace_frontend::cluster::{load, parse};
 use millrace_security::Operation;
 
 use super::encryption;
-use super::lookup::{arn, authorize, find};
+use super::lookup::{arn, authorize, find, may_read};
 use crate::config::destination::{DESTINATION_ID, Destination};
 use crate::delivery::source::source_of;
 use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS, SourceKind, acl_name};
@@ -29,7 +30,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
     let (stream, _) = find(&firehose, &call, &name).await?;
     let is_listed = after.is_none_or(|after| after.as_str() < DESTINATION_ID);
     let destination = is_listed.then(|| visible_destination(&firehose, &call, &stream));
-    let failure_description = failure(&firehose, &stream).await?;
+    let failure_description = failure(&firehose, &stream, may_read(&call, &stream)).await?;
 
     let delivery_stream_description = DeliveryStreamDescription {
         delivery_stream_arn: arn(&call, &name),
@@ -89,14 +90,20 @@ fn source(stream: DeliveryStream) -> Option<SourceDescription> {
 }
 
 /// The last error, until a later delivery succeeds.
-async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<FailureDescription>, Error> {
+async fn failure(
+    firehose: &Firehose,
+    stream: &DeliveryStream,
+    may_read: bool,
+) -> Result<Option<FailureDescription>, Error> {
     let Some((progress, _)) = load::<Progress>(&firehose.cluster.image(), PROGRESS, &stream.name)? else {
         return Ok(None);
     };
     let Some(error) = &progress.error else { return Ok(None) };
 
     let since = jiff::Timestamp::from_second(error.since / 1000).unwrap_or_default();
-    let mut details = format!("{}: {}. Failing since {since}.", error.code, error.message.trim_end_matches('.'));
+    let message =
+        if may_read { &error.message } else { redact_delivery_error(&error.code.to_string(), &error.message) };
+    let mut details = format!("{}: {}. Failing since {since}.", error.code, message.trim_end_matches('.'));
     if let Ok(topic) = source_of(&firehose.cluster, stream)
         && let Ok(ends) = tokio::time::timeout(LAG_TIMEOUT, topic.ends()).await
     {

@@ -60,6 +60,25 @@ pub fn authorize_source<'a>(call: &Call, kind: &'a SourceKind) -> Result<Option<
     }
 }
 
+/// Whether the caller may read the records. Whoever may change the destination of a DirectPut stream can.
+pub fn may_read(call: &Call, stream: &DeliveryStream) -> bool {
+    match &stream.source.kind {
+        SourceKind::DirectPut(_) => {
+            let name = acl_name(&stream.name);
+            let by_acl =
+                call.would_acls_allow(Operation::Read, &name).max(call.would_acls_allow(Operation::Alter, &name));
+            by_acl.unwrap_or_else(|| call.would_allow("UpdateDestination", &arn(call, &stream.name)))
+        }
+        SourceKind::Stream(source) => {
+            let name = source.kinesis_stream_arn.rsplit('/').next().unwrap_or_default();
+            let arn = call.location.arn("kinesis", format_args!("stream/{name}"));
+            call.would_acls_allow(Operation::Read, name)
+                .unwrap_or_else(|| call.would_allow_action("kinesis:GetRecords", &arn))
+        }
+        SourceKind::Kafka(source) => call.would_allow_topic(Operation::Read, &source.topic_name),
+    }
+}
+
 /// Checks the rules that span several members, the sizes, and that this broker's settings permit the destination.
 pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destination) -> Result<(), Error> {
     let bytes = destination.to_json().to_string().len();

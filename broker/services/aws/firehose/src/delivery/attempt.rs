@@ -13,7 +13,7 @@ use millrace_delivery::topic::Topic;
 
 use super::buffering::{COPIES, pool};
 use super::objects::{self, Output, Volume};
-use super::source::{RangeReader, source_of, unpack};
+use super::source::{RangeReader, source_of};
 use super::staging;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::destination::redshift::{Redshift, manifest};
@@ -99,12 +99,21 @@ impl Attempt<'_> {
     }
 
     async fn back_up(&self, layout: &Layout, buffer: &Buffer, naming: Naming) -> Result<(), Failure> {
-        let _memory = self.firehose.memory.reserve(Pool::Local, buffer.weight * COPIES).await;
-        let records = self.load_source(buffer).await?;
-        let encoder = layout.clone();
-        if records.is_empty() {
-            return Ok(());
+        let _memory = self.firehose.memory.reserve(&self.stream.name, Pool::Local, buffer.weight * COPIES).await;
+        let topic = source_of(&self.firehose.cluster, self.stream)?;
+
+        // An aggregate can have too many records to hold them apart.
+        let mut data: Option<Vec<u8>> = None;
+        let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
+        while let Some(stored) = reader.next().await? {
+            for record in stored.unpack(self.stream) {
+                data.get_or_insert_default().extend_from_slice(&record.data);
+            }
         }
+        let Some(data) = data else { return Ok(()) };
+
+        let records = vec![Record { data: data.into(), ..Record::default() }];
+        let encoder = layout.clone();
         let object = blocking(move || encoder.data(&naming, &[], records)).await??;
         self.store(layout, self.current.backup.as_ref().unwrap_or(layout), object).await.map(drop)
     }
@@ -114,7 +123,7 @@ impl Attempt<'_> {
             Pool::External if self.stats.is_endpoint_slow.load(Ordering::Relaxed) => Pool::Slow,
             pool => pool,
         };
-        let mut memory = self.firehose.memory.reserve(pool, buffer.weight * COPIES).await;
+        let mut memory = self.firehose.memory.reserve(&self.stream.name, pool, buffer.weight * COPIES).await;
         let input = self.load(buffer).await?;
 
         let is_conversion = matches!(self.planned.target, Target::S3(Some(_)));
@@ -153,10 +162,8 @@ impl Attempt<'_> {
         let topic = source_of(&self.firehose.cluster, self.stream)?;
         let mut records = Vec::new();
         let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
-        while let Some((partition, stored)) = reader.next().await? {
-            for stored in stored {
-                unpack(self.stream, partition, stored, &mut records);
-            }
+        while let Some(stored) = reader.next().await? {
+            records.extend(stored.unpack(self.stream));
         }
         Ok(records)
     }
@@ -173,8 +180,8 @@ impl Attempt<'_> {
             Topic { cluster: self.firehose.cluster.clone(), id: staged.topic.parse().map_err(Failure::internal)? };
         let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
         let mut records = Vec::new();
-        while let Some((_, stored)) = reader.next().await? {
-            for stored in stored {
+        while let Some(stored) = reader.next().await? {
+            for stored in stored.records {
                 records.push(staging::decode(stored)?);
             }
         }

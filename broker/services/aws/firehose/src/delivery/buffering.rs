@@ -1,8 +1,7 @@
 //! Cuts a sequence of records into buffers. Only offsets are kept, because the log holds the records.
 
+use std::borrow::Borrow;
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-use std::ops;
 
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, Range};
@@ -17,11 +16,17 @@ pub const COPIES: usize = 3;
 pub struct Limits {
     pub data_bytes: usize,
     pub weight: usize,
+    /// What each record gains before its delivery.
+    pub added_bytes: usize,
 }
 
 impl Limits {
     pub fn of(pipeline: &Pipeline, memory: &Memory) -> Limits {
-        Limits { data_bytes: pipeline.buffer_bytes, weight: memory.limit(pool(pipeline)) / COPIES }
+        Limits {
+            data_bytes: pipeline.buffer_bytes,
+            weight: memory.limit(pool(pipeline)) / COPIES,
+            added_bytes: pipeline.processors.added_bytes(),
+        }
     }
 }
 
@@ -40,31 +45,24 @@ pub struct Cutter {
 
 impl Cutter {
     /// Adds offsets that hold `records`, which stay in one buffer.
-    pub fn add<'a>(
-        &mut self,
-        partition: i32,
-        offsets: ops::Range<i64>,
-        records: impl IntoIterator<Item = &'a Record>,
-        limits: Limits,
-    ) {
-        if offsets.is_empty() {
+    pub fn add(&mut self, range: Range, records: impl IntoIterator<Item = impl Borrow<Record>>, limits: Limits) {
+        if range.from >= range.to {
             return;
         }
 
         let open = &mut self.open;
-        match self.last.entry(partition) {
-            Entry::Occupied(last) if open.ranges[*last.get()].to == offsets.start => {
-                open.ranges[*last.get()].to = offsets.end
-            }
-            entry => {
-                entry.insert_entry(open.ranges.len());
-                open.ranges.push(Range { partition, from: offsets.start, to: offsets.end });
+        match self.last.get(&range.partition).map(|index| &mut open.ranges[*index]) {
+            Some(last) if last.to == range.from && last.epoch == range.epoch => last.to = range.to,
+            _ => {
+                self.last.insert(range.partition, open.ranges.len());
+                open.ranges.push(range);
             }
         }
 
         for record in records {
-            self.data_bytes += record.data.len();
-            open.weight += record.weight();
+            let record = record.borrow();
+            self.data_bytes += record.data.len() + limits.added_bytes;
+            open.weight += record.weight() + limits.added_bytes;
             open.oldest = Some(record.origin.arrival.min(open.oldest.unwrap_or(i64::MAX)));
         }
 
@@ -96,7 +94,8 @@ mod tests {
     fn adjacent_offsets_merge_and_a_full_buffer_closes() {
         let (mut cutter, record) = (Cutter::default(), Record { data: vec![0; 10].into(), ..Record::default() });
         for (partition, offset) in [(0, 0), (1, 7), (0, 1), (0, 5), (0, 6)] {
-            cutter.add(partition, offset..offset + 1, [&record], Limits { data_bytes: 40, weight: usize::MAX });
+            let range = Range { partition, from: offset, to: offset + 1, epoch: None };
+            cutter.add(range, [&record], Limits { data_bytes: 40, weight: usize::MAX, added_bytes: 0 });
         }
         let ranges = |buffer: &Buffer| buffer.ranges.iter().map(|r| (r.partition, r.from, r.to)).collect::<Vec<_>>();
         assert_eq!(cutter.full.iter().map(ranges).collect::<Vec<_>>(), [[(0, 0, 2), (1, 7, 8), (0, 5, 6)]]);

@@ -1,6 +1,7 @@
 //! The source's part of a Lambda event.
 
 use millrace_aws::Blob;
+use millrace_client::position::Position;
 use millrace_kinesis::Shards;
 use millrace_metadata::Image;
 
@@ -45,7 +46,8 @@ impl EventSource for StreamEvents<'_> {
         match self.stream.source.kind {
             SourceKind::DirectPut(_) => Content::DirectPut { data },
             SourceKind::Stream(_) => {
-                let located = self.shards.as_ref().and_then(|shards| shards.locate(origin.partition, origin.offset));
+                let position = Position { offset: origin.offset, epoch: origin.epoch };
+                let located = self.shards.as_ref().and_then(|shards| shards.locate_record(origin.partition, position));
                 let (shard_id, sequence_number) = located.unwrap_or_default();
                 let metadata = StreamMetadata {
                     shard_id,

@@ -47,6 +47,7 @@ pub fn build(
     let mut partitions = BTreeMap::<_, Vec<_>>::new();
     let mut unprocessed = Vec::new();
     let mut unconverted = Vec::new();
+    let mut undecompressed = Vec::new();
     let mut excess = Vec::new();
 
     for processed in input {
@@ -61,6 +62,7 @@ pub fn build(
             Processed::Ok(record, keys) => partitions.entry(keys).or_default().push(record),
             Processed::Failed(record) => unprocessed.push(record),
             Processed::Unconverted(record) => unconverted.push(record),
+            Processed::Undecompressed(record) => undecompressed.push(record),
         }
     }
 
@@ -92,6 +94,7 @@ pub fn build(
     let failed = [
         ("processing-failed", unprocessed),
         ("format-conversion-failed", unconverted),
+        ("decompression-failed", undecompressed),
         ("activePartitionExceeded", excess),
     ];
     for (error_type, records) in failed {

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use millrace_client::position::Position;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{ClusterError, Route};
 
@@ -23,17 +24,17 @@ pub struct Retention {
 
 impl Retention {
     /// Deletes the records before the offset `delivered`, unless they are kept.
-    pub async fn release(&mut self, topic: &Topic, delivered: i64) {
+    pub async fn release(&mut self, topic: &Topic, delivered: Position) {
         self.next_check = Some(Instant::now() + INTERVAL);
         match first_kept(topic).await {
-            Ok(Some(kept)) => delete_before(topic, kept.min(delivered)).await,
+            Ok(Some(kept)) => delete_before(topic, Position { offset: kept.min(delivered.offset), ..delivered }).await,
             Ok(None) => delete_before(topic, delivered).await,
             Err(error) => tracing::debug!(%error, "failed to find the records to keep"),
         }
     }
 
     /// Only a topic that keeps records has any to delete between deliveries.
-    pub async fn release_if_due(&mut self, topic: &Topic, delivered: i64) {
+    pub async fn release_if_due(&mut self, topic: &Topic, delivered: Position) {
         if self.next_check.is_none_or(|at| at <= Instant::now()) && keep_ms(topic).is_some() {
             self.release(topic, delivered).await;
         }
@@ -52,8 +53,11 @@ async fn first_kept(topic: &Topic) -> Result<Option<i64>, ClusterError> {
 }
 
 /// These topics have one partition. After a failure, the next call deletes the records.
-pub async fn delete_before(topic: &Topic, offset: i64) {
-    let deletion = topic.request(0, |route: Route| async move { route.delete_before(offset).await });
+pub async fn delete_before(topic: &Topic, end: Position) {
+    let deletion = topic.request(0, |route: Route| async move {
+        // The records that have replaced truncated ones are not delivered yet.
+        route.delete_before(route.confirm(end).await?.offset).await
+    });
     if let Ok(Err(error)) = tokio::time::timeout(DELETION_WAIT, deletion).await {
         tracing::debug!(%error, "failed to delete delivered records");
     }

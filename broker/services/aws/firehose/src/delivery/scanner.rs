@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::key_order::{KeyOrder, Ordered};
+use millrace_delivery::positions::truncated;
 use millrace_delivery::topic::{Topic, expired};
 use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::ShardId;
@@ -12,8 +14,8 @@ use millrace_kinesis::ShardId;
 use super::buffering::{Cutter, Limits};
 use super::source::{read_from, source_of, unpack};
 use crate::config::pipeline::Pipeline;
-use crate::documents::{Buffer, DeliveryStream, SourceKind};
-use crate::record::now_ms;
+use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
+use crate::record::{Record, now_ms};
 use crate::service::Firehose;
 
 /// A backlog is delivered in plans of several buffers, because each plan costs two writes to the metadata log.
@@ -26,11 +28,13 @@ const MIN_POLL: Duration = Duration::from_millis(100);
 const MAX_POLL: Duration = Duration::from_secs(1);
 /// Shorter read failures are leader elections, and are not reported.
 const GRACE: Duration = Duration::from_secs(15);
+/// With more partitions, a scan first asks which of them have records.
+const MAX_BLIND_READS: usize = 8;
 
 #[derive(Default)]
 pub struct Scanner {
     /// The first offset of each partition that is in no buffer.
-    positions: BTreeMap<i32, i64>,
+    positions: BTreeMap<i32, Position>,
     pub ends: BTreeMap<i32, i64>,
     order: KeyOrder,
     /// The shard that was last read from each partition.
@@ -43,10 +47,12 @@ pub struct Scanner {
     /// The partitions that may have more records, so that each gets its turn during a backlog.
     queue: VecDeque<i32>,
     failing_since: BTreeMap<i32, Instant>,
+    /// Until [`Scanner::scan`] reports it.
+    truncation: Option<Failure>,
 }
 
 impl Scanner {
-    pub fn new(positions: BTreeMap<i32, i64>) -> Scanner {
+    pub fn new(positions: BTreeMap<i32, Position>) -> Scanner {
         Scanner { positions, ..Scanner::default() }
     }
 
@@ -54,7 +60,12 @@ impl Scanner {
     pub async fn scan(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) -> Result<(), Failure> {
         let topic = source_of(&firehose.scans, stream)?;
         let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
-        self.queue.extend(topic.partitions().filter(|partition| !queued.contains(partition)));
+        let mut added: Vec<i32> = topic.partitions().filter(|partition| !queued.contains(partition)).collect();
+        if added.len() > MAX_BLIND_READS {
+            let ends = topic.cluster.stable_ends(&topic.image()?, &added).await;
+            added.retain(|partition| !ends.get(partition).is_some_and(|end| self.is_idle(&topic, *partition, *end)));
+        }
+        self.queue.extend(added);
 
         let mut result = Ok(());
         while self.plan_length() == self.cutter.full.len()
@@ -68,7 +79,15 @@ impl Scanner {
             }
         }
 
-        result
+        self.truncation.take().map_or(result, Err)
+    }
+
+    /// Whether the last read ended at `end`, under the same leader.
+    fn is_idle(&self, topic: &Topic, partition: i32, end: i64) -> bool {
+        let current = topic.route(partition).map(|route| route.position(end));
+        current.is_ok_and(|current| current.epoch.is_some() && self.positions.get(&partition) == Some(&current))
+            && self.ends.get(&partition) == Some(&end)
+            && !self.failing_since.contains_key(&partition)
     }
 
     /// Continues a backlog. It leaves a partition that fails to [`Scanner::scan`], which reports that.
@@ -90,13 +109,17 @@ impl Scanner {
         partition: i32,
         limits: Limits,
     ) -> Result<(), ClusterError> {
-        let from = self.scanned_to(partition);
-        let Some(Ordered { fetched, shard, shard_end }) =
+        let Position { offset: from, epoch } = self.confirm(topic, partition).await?;
+        let Some(Ordered { fetched, epochs, leader_epoch, shard, shard_end }) =
             self.order.read(topic, partition, read_from(from), |partition| self.scanned_to(partition)).await?
         else {
             self.waiting.insert(partition);
             return Ok(());
         };
+
+        if leader_epoch != epoch {
+            return Err(ClusterError::Retriable(format!("partition {partition} has a new leader")));
+        }
 
         self.waiting.remove(&partition);
         if let Some((_, shard)) = shard
@@ -105,20 +128,18 @@ impl Scanner {
             self.cutter.fix_order();
         }
 
-        let mut position = from;
-        let mut records = Vec::new();
+        let mut range = Range { partition, from, to: from, epoch };
         let full = self.cutter.full.len();
         for stored in fetched.records {
-            let next = stored.offset + 1;
-            records.clear();
-            unpack(stream, partition, stored, &mut records);
-            self.cutter.add(partition, std::mem::replace(&mut position, next)..next, &records, limits);
+            range = Range { from: range.to, to: stored.offset + 1, ..range };
+            self.cutter.add(range, unpack(stream, partition, &epochs, stored), limits);
         }
+        range = Range { from: range.to, to: fetched.next_offset, ..range };
+        self.cutter.add(range, None::<Record>, limits);
 
-        self.cutter.add(partition, position..fetched.next_offset, [], limits);
         let opened = self.opened.filter(|_| self.cutter.full.len() == full).unwrap_or_else(Instant::now);
         self.opened = Some(opened).filter(|_| !self.cutter.open.ranges.is_empty());
-        self.positions.insert(partition, fetched.next_offset);
+        self.positions.insert(partition, range.end());
         self.ends.insert(partition, fetched.end_offset);
         if from < fetched.next_offset && fetched.next_offset < fetched.end_offset {
             self.queue.push_back(partition);
@@ -131,12 +152,24 @@ impl Scanner {
     }
 
     fn scanned_to(&self, partition: i32) -> i64 {
-        self.positions.get(&partition).copied().unwrap_or_default()
+        self.positions.get(&partition).map_or(0, |position| position.offset)
+    }
+
+    /// After a truncation, continues where the histories diverge.
+    async fn confirm(&mut self, topic: &Topic, partition: i32) -> Result<Position, ClusterError> {
+        let position = self.positions.entry(partition).or_default();
+        let kept = topic.route(partition)?.confirm(*position).await?;
+
+        if kept.offset < position.offset {
+            self.truncation = Some(truncated(partition, kept.offset));
+        }
+        *position = kept;
+        Ok(kept)
     }
 
     /// Continues at the nearest offset that exists, after retention or an unclean election removed the position.
     async fn reset(&mut self, topic: &Topic, partition: i32) -> Result<(), Failure> {
-        let position = self.positions.entry(partition).or_default();
+        let position = &mut self.positions.entry(partition).or_default().offset;
         let nearest = topic.nearest(partition, *position).await?;
         Err(expired(partition, std::mem::replace(position, nearest)))
     }

@@ -21,12 +21,13 @@ use prost::Message;
 
 use super::buffering::{Cutter, Limits};
 use super::event_source::StreamEvents;
-use super::source::{RangeReader, source_of, unpack};
+use super::source::{RangeReader, source_of};
 use crate::config::pipeline::{Pipeline, Target};
-use crate::documents::{Buffer, DeliveryStream, Staged, TOPIC_CONFIGS, owned_topic};
+use crate::documents::{Buffer, DeliveryStream, Range, Staged, TOPIC_CONFIGS, owned_topic};
 use crate::memory::{Pool, Reservation};
 use crate::process::decoding::{Decoding, has_schema_id, inline_schema_id};
 use crate::process::lambda::{self, Transformed};
+use crate::process::split::DECOMPRESSION_FAILED;
 use crate::process::{Keys, Processors};
 use crate::record::{Origin, Processed, Record, now_ms, runs};
 use crate::service::Firehose;
@@ -41,6 +42,10 @@ const EXPANSION: usize = 32;
 /// Deflate and decoding expand about a thousandfold at most, and the output is copied.
 const MAX_EXPANSION: usize = 3 * 1024;
 const BATCH_BYTES: usize = 1024 * 1024;
+/// By how much the last record of a buffer may exceed its limit. Any plain record of a stream is smaller.
+const MAX_EXCESS_BYTES: usize = 12 * 1024 * 1024;
+/// How many records of the source are taken from their aggregates at a time.
+const UNPACKED_RECORDS: usize = 10_000;
 const MAX_CONCURRENT_INVOCATIONS: usize = 4;
 
 #[derive(Message)]
@@ -58,6 +63,9 @@ struct Header {
     /// What the value was decoded from. From `millrace.version` 16 on.
     #[prost(bytes = "bytes", optional, tag = "5")]
     encoded: Option<Bytes>,
+    /// Whether the error is one of `Decompression`. From `millrace.version` 22 on.
+    #[prost(bool, tag = "6")]
+    undecompressed: bool,
 }
 
 pub fn decode(stored: millrace_client::Record) -> Result<Processed, Failure> {
@@ -66,6 +74,7 @@ pub fn decode(stored: millrace_client::Record) -> Result<Processed, Failure> {
     let record = Record { origin: header.origin, data, encoded: header.encoded.clone(), ..Record::default() };
     Ok(match header {
         Header { unconverted: true, .. } => Processed::Unconverted(record),
+        Header { undecompressed: true, .. } => Processed::Undecompressed(record),
         Header { failed: true, .. } => Processed::Failed(record),
         Header { partition_keys, .. } => Processed::Ok(record, partition_keys),
     })
@@ -74,11 +83,15 @@ pub fn decode(stored: millrace_client::Record) -> Result<Processed, Failure> {
 /// The staged record's key and data, as a record.
 fn encode(processed: Processed) -> Record {
     let unconverted = matches!(processed, Processed::Unconverted(_));
+    let undecompressed = matches!(processed, Processed::Undecompressed(_));
     let (record, partition_keys, failed) = match processed {
         Processed::Ok(record, keys) => (record, keys, false),
-        Processed::Failed(record) | Processed::Unconverted(record) => (record, Vec::new(), true),
+        Processed::Failed(record) | Processed::Unconverted(record) | Processed::Undecompressed(record) => {
+            (record, Vec::new(), true)
+        }
     };
-    let header = Header { origin: record.origin, partition_keys, failed, unconverted, encoded: record.encoded };
+    let header =
+        Header { origin: record.origin, partition_keys, failed, unconverted, encoded: record.encoded, undecompressed };
     Record { key: header.encode_to_vec().into(), compressed: None, encoded: None, ..record }
 }
 
@@ -112,8 +125,11 @@ pub async fn stage(
     let columns = conversion.filter(|it| !it.has_table(&firehose.outbound.settings)).map(|_| Columns::default());
     let decoding = source_name.and_then(|topic| Decoding::new(&firehose.schemas, &image, &topic.name, columns));
 
-    let needs_staging =
-        pipeline.processors.need_staging() || (decoding.is_some() && has_schema_ids(firehose, stream, buffers).await?);
+    // Only in the staging topic can the records of one aggregate be in several buffers.
+    let max_weight = Limits::of(pipeline, &firehose.memory).weight + MAX_EXCESS_BYTES;
+    let needs_staging = pipeline.processors.need_staging()
+        || buffers.iter().any(|buffer| buffer.weight > max_weight)
+        || (decoding.is_some() && has_schema_ids(firehose, stream, buffers).await?);
     if !needs_staging {
         return Ok(None);
     }
@@ -133,7 +149,7 @@ pub async fn stage(
     } else {
         Pool::Local
     };
-    let memory = firehose.memory.reserve(pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
+    let memory = firehose.memory.reserve(&stream.name, pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
 
     let (cutter, input, lambda_failure) = Default::default();
     let events = StreamEvents::new(&image, stream);
@@ -141,15 +157,11 @@ pub async fn stage(
     let mut stager =
         Stager { firehose, stats, memory, events, pipeline, topic, cutter, input, lambda_failure, decoding };
     let mut reader = RangeReader::new(&source, buffers);
-    while let Some((partition, stored)) = reader.next().await? {
-        let mut records = Vec::new();
-        for mut stored in stored {
-            if inlines_ids {
-                inline_schema_id(&mut stored);
-            }
-            unpack(stream, partition, stored, &mut records);
+    while let Some(mut stored) = reader.next().await? {
+        if inlines_ids {
+            stored.records.iter_mut().for_each(inline_schema_id);
         }
-        stager.unpack(records.into()).await?;
+        stager.add(Box::new(stored.unpack(stream))).await?;
     }
     stager.step().await?;
     stager.cutter.close();
@@ -158,6 +170,16 @@ pub async fn stage(
     let columns = conversion.zip(found).and_then(|(conversion, found)| conversion.registered(found));
     let failure = stager.lambda_failure.or(stager.decoding.and_then(|decoding| decoding.failure));
     Ok(Some((Staged { topic: stager.topic.id.to_string(), buffers: stager.cutter.full, columns }, failure)))
+}
+
+fn not_unpacked(record: Record, failure: &Failure) -> Processed {
+    let error = record.into_error(failure, 1, None);
+    // Records have epochs from the level at which every broker knows this kind of error.
+    if failure.code == DECOMPRESSION_FAILED.into() && error.origin.epoch.is_some() {
+        Processed::Undecompressed(error)
+    } else {
+        Processed::Failed(error)
+    }
 }
 
 /// Whether records reach the decoder as they are in the source, so that their headers still describe them.
@@ -169,14 +191,9 @@ async fn has_schema_ids(firehose: &Firehose, stream: &DeliveryStream, buffers: &
     let source = source_of(&firehose.scans, stream)?;
     let mut reader = RangeReader::new(&source, buffers);
 
-    while let Some((partition, stored)) = reader.next().await? {
-        let mut records = Vec::new();
-        for mut stored in stored {
-            inline_schema_id(&mut stored);
-            unpack(stream, partition, stored, &mut records);
-        }
-
-        if records.iter().any(|record| has_schema_id(&record.data)) {
+    while let Some(mut stored) = reader.next().await? {
+        stored.records.iter_mut().for_each(inline_schema_id);
+        if stored.unpack(stream).any(|record| has_schema_id(&record.data)) {
             return Ok(true);
         }
     }
@@ -195,6 +212,16 @@ async fn staging_topic(firehose: &Firehose, stream: &DeliveryStream) -> Result<T
 }
 
 impl Stager<'_> {
+    async fn add(&mut self, mut records: Box<dyn Iterator<Item = Record> + Send + '_>) -> Result<(), Failure> {
+        loop {
+            let queue: VecDeque<Record> = records.by_ref().take(UNPACKED_RECORDS).collect();
+            if queue.is_empty() {
+                return Ok(());
+            }
+            self.unpack(queue).await?;
+        }
+    }
+
     /// Unpacks only as many records at a time as fill a step, because each can expand a thousandfold.
     async fn unpack(&mut self, mut queue: VecDeque<Record>) -> Result<(), Failure> {
         while !queue.is_empty() {
@@ -208,11 +235,12 @@ impl Stager<'_> {
                     match pipeline.processors.unpacking.apply(&record) {
                         Ok(records) => {
                             weight += records.iter().map(Record::weight).sum::<usize>();
+                            weight += records.len() * pipeline.processors.added_bytes();
                             input.extend(records);
                         }
                         Err(failure) => {
                             weight += record.weight();
-                            failed.push(Processed::Failed(record.into_error(&failure, 1, None)));
+                            failed.push(not_unpacked(record, &failure));
                         }
                     }
                 }
@@ -302,7 +330,7 @@ impl Stager<'_> {
         let records: Vec<_> = processed.into_iter().map(encode).collect();
         // With some room, the output of one source buffer usually stays one buffer.
         let limits = Limits::of(self.pipeline, &self.firehose.memory);
-        let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, ..limits };
+        let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, added_bytes: 0, ..limits };
 
         for run in runs(&records, usize::MAX, BATCH_BYTES) {
             let mut batch = BatchBuilder::new();
@@ -313,11 +341,18 @@ impl Stager<'_> {
 
             let batch = &batch.finish();
             let append = self.topic.request(0, |route: Route| async move {
-                route.append(batch.clone()).await.map_err(|error| ClusterError::Retriable(error.to_string()))
+                let appended = route.append(batch.clone()).await;
+                appended
+                    .map(|offset| route.position(offset))
+                    .map_err(|error| ClusterError::Retriable(error.to_string()))
             });
             let first = append.await?;
-            for (record, offset) in run.iter().zip(first..) {
-                self.cutter.add(0, offset..offset + 1, [record], limits);
+            for (record, offset) in run.iter().zip(first.offset..) {
+                self.cutter.add(
+                    Range { partition: 0, from: offset, to: offset + 1, epoch: first.epoch },
+                    [record],
+                    limits,
+                );
             }
         }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use millrace_client::admin::status_text::redact_delivery_error;
+use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure, LastError};
 use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
@@ -15,7 +17,7 @@ use super::attempt::{Attempt, Tasks};
 use super::buffering::Limits;
 use super::retention::{Retention, delete_before};
 use super::scanner::Scanner;
-use super::source::{check_bucket, source_of, trim};
+use super::source::{check_bucket, source_of, trim, truncate};
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, DeliveryStream, Plan, Progress, STREAMS, SourceKind, Staged};
@@ -68,7 +70,7 @@ pub struct Worker {
 
 impl Worker {
     pub fn new(firehose: Arc<Firehose>, name: String, progress: Progress, tenure: Tenure) -> Worker {
-        let mut positions = progress.offsets.clone();
+        let mut positions = progress.positions();
         positions.extend(progress.plan.iter().flat_map(ends));
         Worker {
             stats: firehose.stats_of(&name),
@@ -87,21 +89,51 @@ impl Worker {
         }
     }
 
-    /// Returns once this broker no longer owns the delivery.
+    /// Returns once this broker no longer owns the delivery, or at a handover.
     pub async fn run(mut self) {
+        let handover = self.tenure.handover.clone();
         let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
-        loop {
-            match self.step().await {
-                Ok(()) => backoff.reset(),
-                Err(Stop::Deposed) => return,
-                Err(Stop::Failed(failure)) => {
-                    if matches!(self.recover(&failure).await, Err(Stop::Deposed)) {
+
+        while !handover.is_cancelled() {
+            let stepped = if self.sends_next() {
+                Some(self.step().await)
+            } else {
+                handover.run_until_cancelled(self.step()).await
+            };
+            match stepped {
+                Some(Ok(())) => backoff.reset(),
+                Some(Err(Stop::Deposed)) | None => return,
+                Some(Err(Stop::Failed(failure))) => {
+                    if matches!(handover.run_until_cancelled(self.recover(&failure)).await, Some(Err(Stop::Deposed))) {
                         return;
                     }
-                    sleep(backoff.next_delay()).await;
+                    handover.run_until_cancelled(sleep(backoff.next_delay())).await;
                 }
             }
         }
+    }
+
+    /// Whether the next step makes requests whose order matters. The next owner repeats an upload without harm.
+    fn sends_next(&mut self) -> bool {
+        self.progress.plan.is_some()
+            && self.configuration().is_ok_and(|it| !matches!(it.pipeline.target, Target::S3(_)))
+    }
+
+    /// Gives the offsets of an earlier release their epochs, so that the next owner notices a truncation too.
+    async fn adopt_epochs(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
+        let source = source_of(&self.firehose.cluster, stream)?;
+        let mut adopted = Vec::new();
+        for (partition, position) in self.progress.positions() {
+            if position.epoch.is_none() {
+                adopted.push((partition, source.route(partition)?.position(position.offset)));
+            }
+        }
+
+        if adopted.iter().all(|(_, position)| position.epoch.is_none()) {
+            return Ok(());
+        }
+        self.progress.set_positions(adopted);
+        self.save().await
     }
 
     async fn step(&mut self) -> Result<(), Stop> {
@@ -146,6 +178,8 @@ impl Worker {
     }
 
     async fn scan(&mut self, Configuration { stream, pipeline, .. }: &Configuration) -> Result<(), Stop> {
+        self.adopt_epochs(stream).await?;
+
         match self.scanner.scan(&self.firehose, stream, Limits::of(pipeline, &self.firehose.memory)).await {
             Ok(()) if self.progress.error.as_ref().is_some_and(|error| error.code == Code::SourceUnavailable) => {
                 self.progress.error = None;
@@ -154,7 +188,7 @@ impl Worker {
             Ok(()) => {}
             Err(failure) => {
                 self.report(&failure).await?;
-                if failure.code == Code::RecordsExpired {
+                if is_loss(&failure) {
                     self.setback = Some(failure);
                 }
             }
@@ -230,7 +264,7 @@ impl Worker {
 
     async fn commit(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
         let Some(plan) = self.progress.plan.take() else { return Ok(()) };
-        self.progress.offsets.extend(ends(&plan));
+        self.progress.set_positions(ends(&plan));
         match self.tasks.values_mut().find_map(|task| task.gave_up.take()).or(self.setback.take()) {
             Some(failure) => _ = self.note(&failure),
             None if self.progress.error.take().is_some() => tracing::info!(stream = self.name, "delivery resumed"),
@@ -246,16 +280,16 @@ impl Worker {
             && let Some(topic) = self.staging_topic(staged)
             && let Some(last) = staged.buffers.last().and_then(|buffer| buffer.ranges.last())
         {
-            delete_before(&topic, last.to).await;
+            delete_before(&topic, last.end()).await;
         }
         Ok(())
     }
 
     /// The topic of a DirectPut stream, and its first undelivered offset.
-    fn own_source(&self, stream: &DeliveryStream) -> Option<(Topic, i64)> {
+    fn own_source(&self, stream: &DeliveryStream) -> Option<(Topic, Position)> {
         let delivered =
             self.progress.offsets.get(&0).filter(|_| matches!(stream.source.kind, SourceKind::DirectPut(_)))?;
-        Some((source_of(&self.firehose.cluster, stream).ok()?, *delivered))
+        Some((source_of(&self.firehose.cluster, stream).ok()?, self.progress.epochs.position(0, *delivered)))
     }
 
     fn staging_topic(&self, staged: &Staged) -> Option<Topic> {
@@ -270,21 +304,23 @@ impl Worker {
         let source = source_of(&self.firehose.cluster, &configuration.stream)?;
         self.scanner.ends.extend(source.ends().await);
         self.publish();
-        if failure.code != Code::RecordsExpired {
+        if !is_loss(failure) {
             return Ok(());
         }
 
         self.setback = Some(failure.clone());
+        truncate(&source, &mut self.due).await?;
         trim(&source, &mut self.due).await?;
         let Some(mut plan) = self.progress.plan.clone() else { return Ok(()) };
 
+        truncate(&source, &mut plan.source).await?;
         let is_source_trimmed = trim(&source, &mut plan.source).await?;
         if let Some(staged) = &mut plan.staged
             && let Some(topic) = self.staging_topic(staged)
-            && trim(&topic, &mut staged.buffers).await?
+            && (truncate(&topic, &mut staged.buffers).await? | trim(&topic, &mut staged.buffers).await?)
             && !is_source_trimmed
         {
-            // A restore from the bucket empties the staging topic, but a tiered source still has the records.
+            // A restore or an election has removed staged records, but the source still has them.
             self.progress.plan = None;
             self.due = plan.source;
             self.setback = None;
@@ -309,7 +345,12 @@ impl Worker {
         if is_recent && previous.is_some_and(|error| error.code == failure.code) {
             return false;
         }
-        tracing::warn!(stream = self.name, "delivery failed: {failure}");
+        let code = failure.code.to_string();
+        tracing::warn!(
+            stream = self.name,
+            "delivery failed: {code}: {}",
+            redact_delivery_error(&code, &failure.message)
+        );
         let since = previous.map_or_else(now_ms, |error| error.since);
         self.progress.error = Some(LastError { code: failure.code.clone(), message: failure.message.clone(), since });
         self.error_stored = Some(Instant::now());
@@ -332,6 +373,10 @@ impl Worker {
 }
 
 /// The offsets that follow the plan's ranges, in the order of the scan.
-fn ends(plan: &Plan) -> impl Iterator<Item = (i32, i64)> {
-    plan.source.iter().flat_map(|buffer| &buffer.ranges).map(|range| (range.partition, range.to))
+fn ends(plan: &Plan) -> impl Iterator<Item = (i32, Position)> {
+    plan.source.iter().flat_map(|buffer| &buffer.ranges).map(|range| (range.partition, range.end()))
+}
+
+fn is_loss(failure: &Failure) -> bool {
+    matches!(failure.code, Code::RecordsExpired | Code::Truncated)
 }

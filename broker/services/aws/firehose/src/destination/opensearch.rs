@@ -22,6 +22,7 @@ use crate::time_pattern::{TimePattern, zoned};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
+const TOO_LARGE: &str = "OS.RequestTooLarge";
 
 #[derive(Serialize)]
 struct Action<'a> {
@@ -134,7 +135,36 @@ impl OpenSearch {
         }
     }
 
+    /// Halves the requests for as long as the cluster refuses their size.
     pub async fn send(
+        &self,
+        outbound: &Outbound,
+        stream_id: &str,
+        records: &[Record],
+    ) -> Result<Vec<(usize, Failure)>, Failure> {
+        let mut failed = Vec::new();
+        // The next one is last.
+        let mut parts = vec![(0, records)];
+
+        while let Some((first, part)) = parts.pop() {
+            match self.send_once(outbound, stream_id, part).await {
+                Ok(rejected) => failed.extend(rejected.into_iter().map(|(index, failure)| (first + index, failure))),
+                Err(failure) if failure.code == TOO_LARGE.into() && part.len() == 1 => failed.push((first, failure)),
+                Err(failure) if failure.code == TOO_LARGE.into() => {
+                    let (front, back) = part.split_at(part.len() / 2);
+                    parts.extend([(first + front.len(), back), (first, front)]);
+                }
+                Err(failure) if first == 0 => return Err(failure),
+                Err(failure) => {
+                    failed.extend((first..records.len()).map(|index| (index, failure.clone())));
+                    break;
+                }
+            }
+        }
+        Ok(failed)
+    }
+
+    async fn send_once(
         &self,
         outbound: &Outbound,
         stream_id: &str,
@@ -196,6 +226,10 @@ impl OpenSearch {
             Ok(bulk) if response.status == StatusCode::OK => {
                 Ok(bulk.items.into_iter().flat_map(BTreeMap::into_values).collect())
             }
+            _ if response.status == StatusCode::PAYLOAD_TOO_LARGE => Err(Failure::permanent(
+                TOO_LARGE,
+                "the cluster refuses the document's size; raise http.max_content_length",
+            )),
             _ => Err(Failure::new("OS.ServiceException", format!("the cluster returned {}", response.summary()))),
         }
     }

@@ -15,10 +15,6 @@ use crate::format::parquet::malformed;
 use crate::json;
 use crate::record::{Processed, Record};
 
-/// A record's JSON is staged on disk. It may have this many bytes, plus this many for each byte of the record.
-const FREE_JSON_BYTES: usize = 64 << 10;
-const MAX_EXPANSION: usize = 1000;
-
 /// The registry that has the schemas of records.
 pub enum Schemas {
     /// On this cluster's `_schemas`.
@@ -55,7 +51,7 @@ impl Decoding {
         };
 
         Some(Decoding {
-            decoder: Decoder::for_columns(source),
+            decoder: Decoder::for_columns(source).with_limited_expansion(),
             topic: topic.to_owned(),
             is_external: matches!(schemas, Schemas::External(_)),
             columns,
@@ -119,11 +115,6 @@ impl Decoding {
         }
 
         let json = self.decoder.decode(field, Format::Schema).map_err(|error| error.0)?.text;
-
-        let limit = FREE_JSON_BYTES + MAX_EXPANSION * record.data.len();
-        if json.len() > limit {
-            return Err(format!("the record of {} bytes has more than {limit} bytes as JSON", record.data.len()));
-        }
 
         if self.columns.as_mut().is_some_and(|columns| !columns.add(&self.decoder, field)) {
             return Err("with this record's schema, the buffer has too many columns; use a Glue table".to_owned());

@@ -93,6 +93,11 @@ impl Processors {
         self.unpacking != Unpacking::default() || self.lambda.is_some() || self.query.is_some()
     }
 
+    /// What [`Processors::finish`] adds to each record.
+    pub fn added_bytes(&self) -> usize {
+        self.delimiter.as_ref().map_or(0, Bytes::len)
+    }
+
     /// The steps after Lambda and the query, which returned these keys.
     pub fn finish(
         &self,

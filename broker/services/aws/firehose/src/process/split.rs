@@ -10,6 +10,7 @@ use serde::Deserialize;
 use crate::json;
 use crate::record::{Origin, Record};
 
+pub const DECOMPRESSION_FAILED: &str = "Decompression.Failed";
 const MAX_DECOMPRESSED_BYTES: usize = 8 * 1024 * 1024;
 const MAX_SUB_RECORDS: usize = 10_000;
 
@@ -44,7 +45,7 @@ impl Unpacking {
     pub fn apply(&self, record: &Record) -> Result<Vec<Record>, Failure> {
         let mut data = record.data.clone();
         if self.gzip {
-            data = decompress(&data).map_err(|why| Failure::permanent("Decompression.Failed", why))?;
+            data = decompress(&data).map_err(|why| Failure::permanent(DECOMPRESSION_FAILED, why))?;
         }
 
         if self.log_messages {

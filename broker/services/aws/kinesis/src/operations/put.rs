@@ -11,6 +11,7 @@ use millrace_aws_model::kinesis::PutRecordsRequestEntry as Entry;
 use millrace_aws_model::kinesis::{
     EncryptionType, PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry,
 };
+use millrace_client::position::Position;
 use millrace_frontend::cluster::ClusterError;
 use millrace_records::{BatchBuilder, HEADER_LEN};
 use millrace_security::Operation;
@@ -168,18 +169,19 @@ async fn append_remaining(
         for entry in indexes.iter().map(|index| &entries[*index]) {
             batch.append(now, Some(entry.partition_key.as_bytes()), Some(&entry.data.0));
         }
-        (view.route(partition).append(batch.finish()).await, shard, indexes, bytes)
+        let route = view.route(partition);
+        (route.append(batch.finish()).await.map(|offset| route.position(offset)), shard, indexes, bytes)
     });
 
     for (result, shard, indexes, bytes) in join_all(appends).await {
         match result {
-            Ok(base_offset) => {
+            Ok(first) => {
                 view.traffic(shard, |traffic| {
                     traffic.counters.incoming_bytes += bytes as u64;
                     traffic.counters.incoming_records += indexes.len() as u64;
                 });
-                for (index, offset) in indexes.into_iter().zip(base_offset..) {
-                    outcomes[index] = Some(Ok((view.sequence_of(shard, offset), ShardId(shard))));
+                for (index, offset) in indexes.into_iter().zip(first.offset..) {
+                    outcomes[index] = Some(Ok((view.sequence_of(shard, Position { offset, ..first }), ShardId(shard))));
                 }
             }
             Err(ClusterError::Retriable(why)) => cause = Some(why),

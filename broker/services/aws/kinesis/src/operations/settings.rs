@@ -10,10 +10,12 @@ use millrace_aws_model::kinesis::{
     StreamMode, UpdateMaxRecordSizeInput, UpdateStreamModeInput,
 };
 use millrace_aws_model::required;
+use millrace_frontend::cluster::ClusterError;
 use millrace_security::Operation;
 
 use super::names::{StreamRef, stream_arn};
 use super::shapes;
+use crate::history;
 use crate::service::{HOUR_MS, Kinesis, MAX_RETENTION_HOURS};
 use crate::stream::Stream;
 
@@ -39,14 +41,23 @@ async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, ins
         return Err(Error::invalid_argument(why));
     }
 
-    let current = kinesis.current(name).await?.retention_hours();
+    let view = kinesis.current(name).await?;
+    let current = view.retention_hours();
     if hours.cmp(&current) == refused {
         return Err(Error::invalid_argument(format!(
             "Stream {name} retains {current} hours; use {instead} to set {hours}."
         )));
     }
 
+    // A Kafka client may just have lowered the retention. After a conflict, another broker has stored that.
+    match history::update(&view).await {
+        Ok(()) | Err(ClusterError::Conflict) => {}
+        Err(error) => return Err(error.into()),
+    }
     kinesis.cluster.set_retention(name, hours * HOUR_MS).await?;
+
+    // After a failure, any broker's maintenance stores the horizon.
+    let _ = history::update(&kinesis.view(&kinesis.cluster.image(), name)?).await;
     call.reply(&Empty {})
 }
 

@@ -12,17 +12,18 @@ use millrace_aws_model::kinesis::{
 use millrace_frontend::cluster::{self, ClusterError};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
-use millrace_metadata::features::{MILLRACE_VERSION, STREAM_CONSUMERS};
-use millrace_metadata::names::{SCHEMAS, is_internal};
-use millrace_security::{Operation, is_protected_topic};
+use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION, STREAM_CONSUMERS};
+use millrace_metadata::names::is_reserved;
+use millrace_security::Operation;
 
 use super::names::{self, StreamRef, stream_arn};
 use super::shapes;
 use crate::plan;
 use crate::reader::hash_key;
 use crate::service::{HOUR_MS, Kinesis, View};
-use crate::stream::{DEFAULT_MAX_RECORD_KIB, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key};
+use crate::stream::{DEFAULT_MAX_RECORD_KIB, History, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key};
 
+const DEFAULT_RETENTION_MS: i64 = 24 * HOUR_MS;
 const ON_DEMAND_SHARDS: usize = 4;
 /// The most items in a page, whatever its `Limit`.
 const PAGE: usize = 100;
@@ -60,13 +61,16 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     let name = input.stream_name.clone();
     names::authorize(&call, &name, Operation::Create)?;
     names::authorize_tags(&call, "kinesis:AddTagsToStream", &name, Operation::Create, input.tags.as_ref())?;
-    if is_internal(&name) || is_protected_topic(&name) || name == SCHEMAS {
+    if is_reserved(&name) {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
 
     let mut stream = new_stream(input)?;
     if kinesis.cluster.image().level(MILLRACE_VERSION) >= STREAM_CONSUMERS {
         stream.sequence_tag = Some(hash_key(name.as_bytes()) as u16);
+    }
+    if kinesis.cluster.image().level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS {
+        stream.history = Some(History { retention_ms: Some(DEFAULT_RETENTION_MS), ..History::default() });
     }
     let layout = stream.layout();
     call.charge_partitions(layout.shards.len())?;
@@ -80,7 +84,8 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
         ("retention.bytes", "-1"),
     ];
 
-    let create_topic = Some(kinesis.cluster.new_stream_topic(&name, layout.partitions, &configs, 24 * HOUR_MS).await?);
+    let create_topic =
+        Some(kinesis.cluster.new_stream_topic(&name, layout.partitions, &configs, DEFAULT_RETENTION_MS).await?);
     let change =
         DocumentChange { create_topic, layout: Some(layout), ..cluster::put(&document_key(&name), ABSENT, &stream)? };
     match kinesis.cluster.alter(vec![change]).await {

@@ -113,12 +113,13 @@ impl Subscription {
             self.wait = Duration::ZERO;
         }
 
-        let Cursor { shard, offset, .. } = self.cursor;
+        let shard = self.cursor.shard;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
         Ok(SubscribeToShardEvent {
             millis_behind_latest: page.millis_behind(),
-            continuation_sequence_number: (!page.is_last).then(|| SmallText::new(view.sequence_before(shard, offset))),
+            continuation_sequence_number: (!page.is_last)
+                .then(|| SmallText::new(view.sequence_before(shard, page.continuation))),
             child_shards: page.is_last.then(|| shapes::children(&view, shard)),
             records: page.records,
         })

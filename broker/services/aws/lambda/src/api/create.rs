@@ -10,10 +10,12 @@ use millrace_aws_model::lambda::{
     EventSourcePosition, UpdateEventSourceMappingRequest,
 };
 use millrace_client::admin::offsets::EARLIEST;
+use millrace_client::position::Position;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{ClusterError, put};
+use millrace_kinesis::Shards;
 use millrace_metadata::document::ABSENT;
-use millrace_metadata::features::{self, STREAM_CONSUMERS};
+use millrace_metadata::features::{self, CONFIRMED_POSITIONS, MILLRACE_VERSION, STREAM_CONSUMERS};
 use millrace_security::{Operation, ResourceKind};
 
 use super::describe::describe;
@@ -46,9 +48,14 @@ pub async fn create(lambda: Arc<Lambda>, mut call: Call) -> Result<Response, Err
     source.authorize(&call)?;
     let topic = Topic { cluster: lambda.cluster.clone(), id: source.find(&image)?.id };
     mapping.topic = topic.id.to_string();
+    mapping.creator = (image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS).then(|| call.holder().caller.to_string());
     check(&lambda, &call, &image, &mapping)?;
 
-    let progress = Progress { offsets: start_offsets(&topic, &mapping).await?, ..Progress::default() };
+    let mut progress = Progress::default();
+    for (partition, position) in start_positions(&topic, &mapping).await? {
+        progress.set_position(partition, position);
+    }
+
     let changes = vec![store(&image, &mapping, ABSENT)?, put(&format!("{PROGRESS}{uuid}"), ABSENT, &progress)?];
     lambda.cluster.alter(changes).await.map_err(translated)?;
     let description = describe(&lambda, &call, mapping);
@@ -79,7 +86,14 @@ fn with_defaults(call: &Call, uuid: &str, request: &CreateEventSourceMappingRequ
         function_response_types: Some(Vec::new()),
         ..Default::default()
     };
-    Mapping { configuration, is_enabled: true, is_function_local: false, topic: String::new(), tags: Tags::new() }
+    Mapping {
+        configuration,
+        is_enabled: true,
+        is_function_local: false,
+        topic: String::new(),
+        tags: Tags::new(),
+        creator: None,
+    }
 }
 
 fn settings_of(request: CreateEventSourceMappingRequest) -> UpdateEventSourceMappingRequest {
@@ -106,7 +120,7 @@ fn settings_of(request: CreateEventSourceMappingRequest) -> UpdateEventSourceMap
 }
 
 /// As in AWS, the committed offsets of a named group take precedence over the starting position.
-async fn start_offsets(topic: &Topic, mapping: &Mapping) -> Result<BTreeMap<i32, i64>, Error> {
+async fn start_positions(topic: &Topic, mapping: &Mapping) -> Result<BTreeMap<i32, Position>, Error> {
     let time_ms = match (mapping.configuration.starting_position, mapping.configuration.starting_position_timestamp) {
         (Some(EventSourcePosition::TrimHorizon), None) => Some(EARLIEST),
         (Some(EventSourcePosition::Latest), None) => None,
@@ -120,10 +134,19 @@ async fn start_offsets(topic: &Topic, mapping: &Mapping) -> Result<BTreeMap<i32,
         (None, _) => return Err(invalid("StartingPosition is required: TRIM_HORIZON, LATEST or AT_TIMESTAMP.")),
     };
 
-    let mut offsets = topic.start_offsets(time_ms).await.map_err(translated)?;
+    let image = topic.cluster.image();
+    let stream = mapping.source(&image).filter(|_| mapping.kafka_topic().is_none());
+    let horizon_ms = stream.and_then(|stream| Some(Shards::of(&image, stream)?.horizon_ms(&image, &stream.name)));
+    let time_ms = time_ms.map(|time_ms| time_ms.max(horizon_ms.unwrap_or(EARLIEST)));
+
+    let mut positions = topic.start_positions(time_ms).await.map_err(translated)?;
     if let Some((group, name)) = mapping.consumer_group().zip(mapping.kafka_topic()) {
-        let committed = topic.cluster.retry(|_| topic.cluster.committed_offsets(group, name)).await;
-        offsets.extend(committed.map_err(translated)?);
+        let committed = topic.cluster.retry(|_| topic.cluster.committed_positions(group, name)).await;
+        for (partition, Position { offset, epoch }) in committed.map_err(translated)? {
+            // A client may commit any epoch, or none.
+            let current = topic.route(partition).map_err(translated)?.epoch();
+            positions.insert(partition, Position { offset, epoch: epoch.or(current).min(current) });
+        }
     }
-    Ok(offsets)
+    Ok(positions)
 }

@@ -7,16 +7,18 @@ use std::time::{Duration, Instant};
 
 use millrace_aws::Timestamp;
 use millrace_client::admin::status_text::MappingCode;
+use millrace_client::position::Position;
 use millrace_delivery::failure::{Failure, LastError};
 use millrace_delivery::function::{InvokeError, Slot};
 use millrace_delivery::key_order::KeyOrder;
 use millrace_delivery::tenure::Tenure;
 use millrace_delivery::topic::Topic;
-use millrace_frontend::cluster::parse;
+use millrace_frontend::cluster::{load, parse};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::documents::{MAPPINGS, Progress};
+use super::idle::IdlePartitions;
+use crate::documents::{MAPPINGS, Mapping, Progress};
 use crate::memory::Share;
 use crate::rules::Rules;
 use crate::service::{Lambda, Stats};
@@ -31,6 +33,7 @@ pub struct Context {
     pub uuid: String,
     pub tenure: Tenure,
     pub order: KeyOrder,
+    pub idle: IdlePartitions,
     pub memory: Share,
     pub stats: Arc<Stats>,
     /// Notified when the checkpoint passes the end of a shard.
@@ -66,12 +69,17 @@ impl State {
 impl Context {
     pub fn new(lambda: Arc<Lambda>, uuid: String, progress: Progress, tenure: Tenure) -> Context {
         let stats = lambda.stats.lock().entry(uuid.clone()).or_default().clone();
+        // Mappings without a creator share one part.
+        let mapping = load::<Mapping>(&lambda.cluster.image(), MAPPINGS, &uuid).ok().flatten();
+        let creator = mapping.and_then(|(mapping, _)| mapping.creator).unwrap_or_default();
+
         Context {
-            memory: lambda.memory.share(),
+            memory: lambda.memory.share(&creator, &uuid),
             lambda,
             uuid,
             tenure,
             order: KeyOrder::default(),
+            idle: IdlePartitions::default(),
             stats,
             shard_finished: Notify::new(),
             rules: Mutex::default(),
@@ -107,16 +115,21 @@ impl Context {
         }
     }
 
-    /// Waits for the function's turn. `None` if the mapping was updated or deleted in the meantime.
+    /// Waits for the function's turn. `None` if the mapping was updated or deleted in the meantime, or is being
+    /// handed over.
     pub async fn slot<'a>(&'a self, rules: &'a Rules) -> Option<Slot<'a>> {
-        let slot = self.lambda.outputs.functions.slot(&rules.function).await;
+        let slot = self.until_handover(self.lambda.outputs.functions.slot(&rules.function)).await?;
         if self.confirm(rules).await { Some(slot) } else { None }
     }
 
     /// Waits until this broker is known to own the mapping, and returns whether the rules still apply.
     pub async fn confirm(&self, rules: &Rules) -> bool {
-        self.tenure.confirm().await;
-        self.is_current(rules)
+        self.until_handover(self.tenure.confirm()).await.is_some() && self.is_current(rules)
+    }
+
+    /// For every wait that is not an invocation.
+    pub async fn until_handover<T>(&self, wait: impl Future<Output = T>) -> Option<T> {
+        self.tenure.handover.run_until_cancelled(wait).await
     }
 
     pub async fn invoke(&self, slot: Slot<'_>, event: Vec<u8>) -> Result<Vec<u8>, InvokeError> {
@@ -127,6 +140,17 @@ impl Context {
     /// The offset from which a new owner would continue.
     pub fn checkpoint(&self, partition: i32) -> i64 {
         self.state.lock().progress.offset(partition)
+    }
+
+    /// The leader epoch of the checkpoint, and of all offsets of the partition's reader.
+    pub fn epoch(&self, partition: i32) -> Option<i32> {
+        self.state.lock().progress.position(partition).epoch
+    }
+
+    /// Moves the checkpoint to a new leader epoch, whose log has what the reader has seen up to `kept`.
+    pub fn set_epoch(&self, partition: i32, kept: Position) {
+        let progress = &mut self.state.lock().progress;
+        progress.set_position(partition, Position { offset: kept.offset.min(progress.offset(partition)), ..kept });
     }
 
     pub fn set_checkpoint(&self, partition: i32, offset: i64) {

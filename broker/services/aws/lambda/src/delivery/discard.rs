@@ -147,7 +147,7 @@ pub async fn discard(cx: &Context, rules: &Rules, discarded: Discarded<'_>) -> R
 
 async fn to_bucket(cx: &Context, rules: &Rules, discarded: &Discarded<'_>, name: &str) -> Result<(), Failure> {
     let event = String::from_utf8(discarded.origin.event(discarded.records, None)).map_err(Failure::internal)?;
-    let body = report(rules, discarded, discarded.records, event.len(), Some(event));
+    let body = report(rules, discarded, discarded.records, event.len(), Some(event))?;
 
     let time = jiff::Timestamp::now().strftime("%Y/%m/%d/%Y-%m-%dT%H.%M.%S");
     let key = format!("aws/lambda/{}/{}/{time}-{}", cx.uuid, discarded.origin.name(), uuid::Uuid::new_v4());
@@ -168,10 +168,10 @@ async fn to_topic(
     let payload = RawValue::from_string(event).map_err(Failure::internal)?;
 
     let key = record.key.as_deref();
-    let mut appended = append(cx, name, key, &report(rules, discarded, &[record], size, Some(payload))).await;
+    let mut appended = append(cx, name, key, &report(rules, discarded, &[record], size, Some(payload))?).await;
     if matches!(&appended, Err(ClusterError::Rejected(error)) if error.code == ErrorCode::MessageTooLarge) {
         // The report still locates the record in its source.
-        appended = append(cx, name, None, &report(rules, discarded, &[record], size, None::<()>)).await;
+        appended = append(cx, name, None, &report(rules, discarded, &[record], size, None::<()>)?).await;
     }
     appended.map_err(|error| Failure::new(MappingCode::Destination("Unavailable"), format!("topic {name}: {error}")))
 }
@@ -198,7 +198,7 @@ fn report(
     records: &[&Record],
     payload_size: usize,
     payload: Option<impl Serialize>,
-) -> Vec<u8> {
+) -> Result<Vec<u8>, Failure> {
     let response_context = match &discarded.condition {
         Condition::RetryAttemptsExhausted(failure) => {
             let is_unhandled = failure.code == MappingCode::FunctionError.into();
@@ -220,7 +220,7 @@ fn report(
     let batch = batch_info(discarded.origin, records, payload_size);
     let timestamp = IsoTimestamp(Timestamp::now());
     serde_json::to_vec(&Report { request_context, response_context, version: "1.0", timestamp, batch, payload })
-        .unwrap_or_default()
+        .map_err(Failure::internal)
 }
 
 fn batch_info<'a>(origin: &'a Origin, records: &[&Record], payload_size: usize) -> BatchInfo<'a> {
@@ -232,8 +232,8 @@ fn batch_info<'a>(origin: &'a Origin, records: &[&Record], payload_size: usize) 
     match &origin.kind {
         Kind::Stream(shards, shard) => BatchInfo::KinesisBatchInfo {
             shard_id: shard.to_string(),
-            start_sequence_number: shards.sequence_of(*shard, first.offset).to_string(),
-            end_sequence_number: shards.sequence_of(*shard, last.offset).to_string(),
+            start_sequence_number: shards.sequence_at(*shard, origin.epochs.position(first.offset)).to_string(),
+            end_sequence_number: shards.sequence_at(*shard, origin.epochs.position(last.offset)).to_string(),
             approximate_arrival_of_first_record: first_time,
             approximate_arrival_of_last_record: last_time,
             batch_size: records.len(),

@@ -1,10 +1,12 @@
 //! Reads the records of the next invocations from one partition, and filters them.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_client::Record;
-use millrace_client::leader::Read;
+use millrace_client::admin::status_text::MEMORY_EXHAUSTED;
+use millrace_client::leader::{Fetched, Read};
+use millrace_client::{Record, copied};
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::function::MAX_PAYLOAD_BYTES;
 use millrace_delivery::key_order::Ordered;
@@ -23,7 +25,9 @@ const MAX_READ_BYTES: usize = 1 << 20;
 /// A read takes about this many times its size in memory, with small records and their events.
 const READ_EXPANSION: usize = 4;
 /// For a partition that cannot wait at its leader, or that waits for its parents.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A longer wait for memory is reported.
+const MEMORY_GRACE: Duration = Duration::from_secs(5);
 
 /// The matching records from where the reading began until the offset `to`.
 pub struct Gathered {
@@ -51,7 +55,7 @@ impl Gathered {
 }
 
 pub enum Found {
-    Records(Gathered),
+    Records(Box<Gathered>),
     Nothing,
     /// The position no longer exists. Reading continues at this offset.
     Moved(i64),
@@ -111,23 +115,30 @@ impl Gather<'_> {
             return Ok(Found::Moved(ordered.shard_end.unwrap_or(ordered.fetched.next_offset)));
         };
 
+        if let Some(retained) = self.skip_expired(&origin, &ordered.fetched.records).await? {
+            self.cx.lost(&expired(self.partition, from));
+            return Ok(Found::Moved(retained));
+        }
+
         let mut memory = Reservation::default();
-        let bytes = self.memory_for(&origin, &ordered.fetched.records);
+        let mut bytes = self.memory_for(&origin, &ordered.fetched.records);
         if !self.cx.memory.grow(&mut memory, bytes) {
             // No record stays in memory during the wait.
             let to = ordered.fetched.next_offset;
+            let least = self.memory_for(&origin, &ordered.fetched.records[..1]);
             drop(ordered);
-            memory = self.cx.memory.reserve(bytes).await;
+            memory = self.wait_for_memory(bytes, least).await;
 
             let Some(again) = self.read(from, Duration::ZERO).await? else { return Ok(Found::Nothing) };
             ordered = again;
             ordered.fetched.records.retain(|record| record.offset < to);
             ordered.fetched.next_offset = ordered.fetched.next_offset.min(to);
+            bytes = self.shorten(&origin, &mut ordered.fetched, memory.bytes());
         }
 
         let Ordered { fetched, shard_end, .. } = ordered;
         let to = fetched.next_offset;
-        Ok(Found::Records(Gathered {
+        Ok(Found::Records(Box::new(Gathered {
             origin,
             records: fetched.records,
             to,
@@ -135,13 +146,50 @@ impl Gather<'_> {
             is_at_end: to >= fetched.end_offset,
             memory,
             needed_bytes: bytes,
-        }))
+        })))
+    }
+
+    /// The first offset of a stream that has not expired, if these records begin before it.
+    async fn skip_expired(&self, origin: &Origin, records: &[Record]) -> Result<Option<i64>, ClusterError> {
+        let Kind::Stream(shards, _) = &origin.kind else { return Ok(None) };
+        let horizon_ms = shards.horizon_ms(&self.topic.cluster.image(), &origin.topic);
+        let Some(first) = records.first().filter(|first| first.timestamp < horizon_ms) else { return Ok(None) };
+
+        let retained = self.topic.start_position(self.partition, Some(horizon_ms)).await?;
+        Ok(Some(retained.offset).filter(|offset| *offset > first.offset))
+    }
+
+    async fn wait_for_memory(&self, wanted: usize, least: usize) -> Reservation {
+        let mut reserved = pin!(self.cx.memory.reserve(wanted, least));
+        if let Ok(reservation) = timeout(MEMORY_GRACE, &mut reserved).await {
+            return reservation;
+        }
+
+        let why = "the mapping waits for memory that running invocations hold; raise aws.lambda.memory.bytes";
+        self.cx.block(self.partition, Failure::new(MEMORY_EXHAUSTED, why));
+        let reservation = reserved.await;
+        self.cx.unblock(self.partition);
+        reservation
+    }
+
+    /// Keeps the records that fit in `bytes`, and at least one. Returns what they take.
+    fn shorten(&self, origin: &Origin, fetched: &mut Fetched, bytes: usize) -> usize {
+        let mut count = fetched.records.len();
+        while count > 1 && self.memory_for(origin, &fetched.records[..count]) > bytes {
+            count /= 2;
+        }
+
+        if let Some(first_left) = fetched.records.get(count) {
+            fetched.next_offset = first_left.offset;
+            fetched.records = fetched.records[..count].iter().map(copied).collect();
+        }
+        self.memory_for(origin, &fetched.records)
     }
 
     /// Reads once more. Returns whether that worked; the next [`Gather::run`] reports a failure.
     async fn extend(&self, gathered: &mut Gathered, bytes: &mut usize, left: Duration) -> bool {
         let wait = if gathered.is_at_end { left.min(POLL_INTERVAL) } else { Duration::ZERO };
-        let Ok(Some(Ordered { mut fetched, shard, shard_end })) = self.read(gathered.to, wait).await else {
+        let Ok(Some(Ordered { mut fetched, epochs, shard, shard_end, .. })) = self.read(gathered.to, wait).await else {
             return false;
         };
         if matches!(gathered.origin.kind, Kind::Stream(_, id) if shard.is_none_or(|(_, now)| now != id)) {
@@ -154,6 +202,7 @@ impl Gather<'_> {
             return false;
         }
 
+        gathered.origin.epochs.extend(epochs);
         self.filter(&gathered.origin, &mut fetched.records);
         gathered.is_at_end = fetched.next_offset >= fetched.end_offset || fetched.next_offset == gathered.to;
         gathered.records.append(&mut fetched.records);
@@ -162,19 +211,23 @@ impl Gather<'_> {
         true
     }
 
-    /// Retries while the leader changes.
+    /// Retries while the leader changes. `None` also in a new leader epoch, until the reader has confirmed its position.
     async fn read(&self, from: i64, mut wait: Duration) -> Result<Option<Ordered>, ClusterError> {
         let permit = if wait.is_zero() { None } else { self.cx.lambda.waiting_reads.try_acquire().ok() };
         if permit.is_none() && !wait.is_zero() {
-            sleep(std::mem::take(&mut wait).min(POLL_INTERVAL)).await;
+            self.cx.idle.wait(self.partition, from, std::mem::take(&mut wait)).await;
         }
 
         let read = Read { from, max_bytes: self.read_bytes(), wait };
         let cx = self.cx;
-        self.topic
+        let ordered = self
+            .topic
             .cluster
             .retry(|_| cx.order.read(&self.topic, self.partition, read, |partition| cx.checkpoint(partition)))
-            .await
+            .await;
+
+        // Epochs only grow, so the read had this one.
+        if self.topic.route(self.partition)?.epoch() == cx.epoch(self.partition) { ordered } else { Ok(None) }
     }
 
     /// With a backlog, all partitions must fit in the mapping's share at once.
@@ -214,7 +267,13 @@ impl Gather<'_> {
         };
 
         let topic = self.topic.image()?.name.clone();
-        Ok(Some(Origin { source_arn: mapping.source_arn().to_owned(), topic, partition: self.partition, kind }))
+        Ok(Some(Origin {
+            source_arn: mapping.source_arn().to_owned(),
+            topic,
+            partition: self.partition,
+            kind,
+            epochs: ordered.epochs.clone(),
+        }))
     }
 
     fn filter(&self, origin: &Origin, records: &mut Vec<Record>) {

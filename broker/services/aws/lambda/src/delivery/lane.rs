@@ -53,6 +53,11 @@ impl Lane {
         !self.ends.is_empty()
     }
 
+    /// The end of the records that the function has seen.
+    pub fn furthest(&self) -> i64 {
+        self.ends.iter().copied().fold(self.next, i64::max)
+    }
+
     fn advance(&mut self, next: i64) {
         if next > self.next {
             self.next = next;

@@ -3,6 +3,7 @@
 mod context;
 mod discard;
 mod gather;
+mod idle;
 mod lane;
 mod reader;
 mod window;

@@ -6,8 +6,10 @@ use std::time::Duration;
 use futures::future::join_all;
 use millrace_aws::Timestamp;
 use millrace_client::Record;
-use millrace_delivery::failure::Failure;
+use millrace_client::position::Position;
+use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::kpl;
+use millrace_delivery::positions::truncated;
 use millrace_delivery::topic::Topic;
 use millrace_tasks::Backoff;
 use parking_lot::Mutex;
@@ -42,9 +44,10 @@ impl Reader {
         Reader { lanes: vec![Lane::at(cx.checkpoint(partition))], cx, partition, window: None, is_at_end: false }
     }
 
+    /// Returns at a handover, once no invocation is in flight.
     pub async fn run(mut self) {
         let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
-        loop {
+        while !self.cx.tenure.handover.is_cancelled() {
             let before = self.position();
             let stepped = self.step().await;
             if stepped.is_ok() || self.position() != before {
@@ -56,7 +59,7 @@ impl Reader {
                 Ok(()) => self.cx.unblock(self.partition),
                 Err(failure) => {
                     self.cx.block(self.partition, failure);
-                    sleep(backoff.next_delay()).await;
+                    self.cx.until_handover(sleep(backoff.next_delay())).await;
                 }
             }
         }
@@ -67,8 +70,9 @@ impl Reader {
     }
 
     async fn step(&mut self) -> Result<(), Failure> {
-        let rules = self.enabled_rules().await?;
-        let topic = self.cx.source(&rules)?;
+        let cx = self.cx.clone();
+        let Some(prepared) = cx.until_handover(self.prepare()).await else { return Ok(()) };
+        let (rules, topic) = prepared?;
         if self.window.as_ref().is_some_and(|window| self.must_close(window, &rules, &topic)) {
             return self.close_window(&rules).await;
         }
@@ -85,10 +89,10 @@ impl Reader {
         let gather = Gather { cx: &self.cx, rules: &rules, topic, partition: self.partition, wait, window };
 
         let began_ms = Timestamp::now().0;
-        match gather.run(self.position()).await? {
+        match cx.until_handover(gather.run(self.position())).await.unwrap_or(Ok(Found::Nothing))? {
             // A record that arrived after an update must not be skipped by the filters before it.
             Found::Records(_) if !rules.filters.is_empty() && !self.cx.confirm(&rules).await => {}
-            Found::Records(gathered) => return self.deliver(&rules, gathered, began_ms).await,
+            Found::Records(gathered) => return self.deliver(&rules, *gathered, began_ms).await,
             Found::Nothing => {}
             Found::Moved(offset) => {
                 self.lanes = vec![Lane::at(offset)];
@@ -98,16 +102,37 @@ impl Reader {
         Ok(())
     }
 
-    async fn enabled_rules(&self) -> Result<Arc<Rules>, Failure> {
+    /// Waits until the mapping is enabled. A disabled one also keeps its position confirmed.
+    async fn prepare(&mut self) -> Result<(Arc<Rules>, Topic), Failure> {
         let mut images = self.cx.lambda.cluster.images();
         loop {
             images.mark_unchanged();
             let rules = self.cx.rules()?;
+            let topic = self.cx.source(&rules)?;
+
+            self.confirm_position(&topic).await?;
             if rules.mapping.is_enabled {
-                return Ok(rules);
+                return Ok((rules, topic));
             }
             images.changed().await.map_err(Failure::internal)?;
         }
+    }
+
+    /// After a truncation, continues where the histories diverge.
+    async fn confirm_position(&mut self, topic: &Topic) -> Result<(), Failure> {
+        let offset = self.lanes.iter().map(Lane::furthest).max().unwrap_or_default();
+        let seen = Position { offset, epoch: self.cx.epoch(self.partition) };
+        let kept =
+            topic.confirm(self.partition, seen).await.map_err(|error| Failure::new(Code::SourceUnavailable, error))?;
+
+        if kept.offset < seen.offset {
+            for lane in &mut self.lanes {
+                *lane = Lane::at(lane.next.min(kept.offset));
+            }
+            self.cx.lost(&truncated(self.partition, kept.offset));
+        }
+        self.cx.set_epoch(self.partition, kept);
+        Ok(())
     }
 
     async fn deliver(&mut self, rules: &Rules, mut gathered: Gathered, began_ms: i64) -> Result<(), Failure> {

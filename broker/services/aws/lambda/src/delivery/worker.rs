@@ -9,14 +9,16 @@ use futures::FutureExt;
 use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::LastError;
 use millrace_delivery::scheduler::{Deliveries, Service};
-use millrace_delivery::tenure::{Deposed, Owner, Tenure};
+use millrace_delivery::tenure::{HANDOVER_WRITE_TIMEOUT, Owner, Tenure};
 use millrace_frontend::cluster::Cluster;
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::context::Context;
+use super::gather::POLL_INTERVAL;
 use super::reader::Reader;
 use crate::documents::{MAPPINGS, PROGRESS, Progress};
 use crate::service::Lambda;
@@ -49,9 +51,17 @@ impl Service for Lambda {
     fn deliver(self: Arc<Self>, uuid: String, progress: Progress, tenure: Tenure) -> impl Future<Output = ()> + Send {
         async move {
             let cx = Arc::new(Context::new(self, uuid, progress.clone(), tenure));
+            let readers_ended = Notify::new();
+            let read = async {
+                run_readers(&cx).await;
+                readers_ended.notify_one();
+                sleep(HANDOVER_WRITE_TIMEOUT).await;
+            };
+
             tokio::select! {
-                () = run_readers(&cx) => {}
-                Deposed = store_progress(&cx, progress) => {}
+                () = read => {}
+                () = store_progress(&cx, progress, &readers_ended) => {}
+                () = poll_idle_partitions(&cx) => {}
                 () = commit_to_group(&cx) => {}
             }
         }
@@ -78,7 +88,7 @@ async fn run_readers(cx: &Arc<Context>) {
         }
 
         tokio::select! {
-            // A reader ends only by a panic. The scheduler restarts the mapping from its checkpoint.
+            // After a panic, the scheduler restarts the mapping from its checkpoint.
             Some(Err(error)) = readers.join_next() => match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
                 Err(_) => return,
@@ -86,14 +96,28 @@ async fn run_readers(cx: &Arc<Context>) {
             changed = images.changed() => if changed.is_err() {
                 return;
             },
+            () = cx.tenure.handover.cancelled() => break,
+        }
+    }
+    readers.join_all().await;
+}
+
+async fn poll_idle_partitions(cx: &Context) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        if let Ok(topic) = cx.rules().and_then(|rules| cx.source(&rules)) {
+            cx.idle.poll(&topic).await;
         }
     }
 }
 
-async fn store_progress(cx: &Context, mut stored: Progress) -> Deposed {
-    loop {
+/// Returns after the last checkpoint, or once another broker has taken over.
+async fn store_progress(cx: &Context, mut stored: Progress, readers_ended: &Notify) {
+    let mut is_last = false;
+    while !is_last {
         let mappings = cx.lambda.cluster.image().documents().under(MAPPINGS).count();
-        sleep(CHECKPOINT_INTERVAL * mappings.div_ceil(MAPPINGS_PER_INTERVAL).max(1) as u32).await;
+        let interval = CHECKPOINT_INTERVAL * mappings.div_ceil(MAPPINGS_PER_INTERVAL).max(1) as u32;
+        is_last = timeout(interval, readers_ended.notified()).await.is_ok();
 
         let progress = cx.progress();
         cx.stats.is_failing.store(progress.error.is_some(), Relaxed);
@@ -102,8 +126,8 @@ async fn store_progress(cx: &Context, mut stored: Progress) -> Deposed {
         }
 
         log_change(&cx.uuid, stored.error.as_ref(), progress.error.as_ref());
-        if let Err(deposed) = cx.tenure.store(&progress, || cx.stats.is_failing.store(true, Relaxed)).await {
-            return deposed;
+        if cx.tenure.store(&progress, || cx.stats.is_failing.store(true, Relaxed)).await.is_err() {
+            return;
         }
         stored = progress;
     }
@@ -131,12 +155,13 @@ async fn commit_to_group(cx: &Context) {
             return std::future::pending().await;
         };
 
-        let offsets = cx.progress().offsets;
+        let progress = cx.progress();
+        let offsets: BTreeMap<_, _> = progress.offsets.keys().map(|&index| (index, progress.position(index))).collect();
         if offsets == committed || cx.source(&rules).is_err() {
             continue;
         }
         cx.tenure.confirm().await;
-        match cx.lambda.cluster.commit_offsets(group, topic, offsets.clone()).await {
+        match cx.lambda.cluster.commit_positions(group, topic, offsets.clone()).await {
             Ok(()) => committed = offsets,
             Err(_) if has_warned => {}
             Err(error) => {

@@ -44,7 +44,7 @@ struct AckRequest {
 struct CollectorResponse {
     #[serde(deserialize_with = "payload::lenient")]
     code: Option<u64>,
-    #[serde(deserialize_with = "payload::lenient")]
+    /// An id that cannot be polled makes the whole response invalid.
     ack_id: Option<u64>,
     #[serde(deserialize_with = "payload::lenient")]
     acks: BTreeMap<String, bool>,

@@ -1,6 +1,7 @@
 //! Converts JSON to typed values, with the options of `OpenXJsonSerDe` or `HiveJsonSerDe`.
 
 use std::collections::{HashMap, HashSet};
+use std::str::FromStr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -186,8 +187,8 @@ impl Deserializer {
                 let number = Some(number).filter(|n| (-(1 << (bits - 1))..1 << (bits - 1)).contains(n))?;
                 if bits == 64 { Datum::Int64(number as i64) } else { Datum::Int32(number as i32) }
             }
-            Type::Float => Datum::Float(text.parse().ok()?),
-            Type::Double => Datum::Double(text.parse().ok()?),
+            Type::Float => Datum::Float(real(text)?),
+            Type::Double => Datum::Double(real(text)?),
             Type::Decimal(precision, scale) => {
                 let (unscaled, _) = scaled(text, scale).filter(|(n, _)| n.abs() < 10i128.pow(precision.into()))?;
                 Datum::Bytes(unscaled.to_be_bytes()[16 - decimal_bytes(precision)..].to_vec())
@@ -216,6 +217,12 @@ impl Deserializer {
                 .or_else(|| parse_time("%Y-%m-%d %H:%M:%S%.f", text)),
         }
     }
+}
+
+/// The nearest value of the type. `None` for digits beyond its range.
+fn real<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T> {
+    let number: T = text.parse().ok()?;
+    (number.into().is_finite() || !text.contains(|it: char| it.is_ascii_digit())).then_some(number)
 }
 
 /// Microseconds since 1970. A `Timestamp` ends before 9999-12-31, which tables use for an open end.
@@ -289,6 +296,14 @@ mod tests {
             assert_eq!(scaled(text, 0), None, "{text}");
         }
         assert_eq!([2, 3, 9, 10, 18, 38].map(decimal_bytes), [1, 2, 4, 5, 8, 16]);
+    }
+
+    #[test]
+    fn a_large_number_does_not_become_infinity() {
+        let converts = |kind, text| Deserializer::default().scalar(&kind, text).is_some();
+
+        assert!(!converts(Type::Float, "1e39") && !converts(Type::Double, "-1e309"));
+        assert!(converts(Type::Double, "1e39") && converts(Type::Float, "-Infinity"));
     }
 
     #[test]

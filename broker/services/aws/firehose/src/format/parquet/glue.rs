@@ -8,6 +8,7 @@ use millrace_delivery::outbound::{Outbound, Request, Trust, headers};
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 
+use super::schema::quote;
 use crate::payload;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -96,6 +97,6 @@ pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &SchemaConfigura
         return Err(Failure::new("DataFormatConversion.EntityNotFound", message));
     }
 
-    let columns: Vec<_> = columns.iter().map(|it| format!("{}:{}", it.name, it.kind)).collect();
+    let columns: Vec<_> = columns.iter().map(|it| format!("{}:{}", quote(&it.name), it.kind)).collect();
     Ok(format!("struct<{}>", columns.join(",")))
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 pub const MAX_COLUMNS: usize = 2000;
 const MAX_DEPTH: usize = 32;
 const MAX_PRECISION: u8 = 38;
+const SYMBOLS: [char; 6] = ['<', '>', '(', ')', ',', ':'];
 
 /// Its JSON is part of a stored plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,14 +90,41 @@ impl Type {
     }
 }
 
+/// A field's name in Hive's notation. Earlier releases read a name that needs no backticks, or that has them.
+pub fn quote(name: &str) -> String {
+    let is_quoted = name.len() > 1 && name.starts_with('`') && name.ends_with('`');
+    let is_plain = !name.contains(SYMBOLS) && !name.contains('`');
+    if is_quoted || is_plain { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
+}
+
 /// The remaining text.
 struct Parser<'a>(&'a str);
 
 impl<'a> Parser<'a> {
     fn word(&mut self) -> Option<&'a str> {
-        let (word, rest) = self.0.split_at(self.0.find(['<', '>', '(', ')', ',', ':']).unwrap_or(self.0.len()));
+        let (word, rest) = self.0.split_at(self.0.find(SYMBOLS).unwrap_or(self.0.len()));
         self.0 = rest;
         Some(word.trim().trim_matches('`')).filter(|word| !word.is_empty())
+    }
+
+    /// In backticks, where two stand for one, or else all text before the colon, as Glue's crawlers write it.
+    fn field_name(&mut self) -> Option<String> {
+        if self.symbol('`').is_none() {
+            let (name, rest) = self.0.split_at(self.0.find([':', '<', '>', ','])?);
+            self.0 = rest;
+            return Some(name.trim().to_owned()).filter(|name| !name.is_empty());
+        }
+
+        let mut name = String::new();
+        loop {
+            let (part, rest) = self.0.split_once('`')?;
+            name.push_str(part);
+            self.0 = rest;
+
+            let Some(rest) = rest.strip_prefix('`') else { return Some(name).filter(|name| !name.is_empty()) };
+            name.push('`');
+            self.0 = rest;
+        }
     }
 
     fn symbol(&mut self, symbol: char) -> Option<()> {
@@ -159,9 +187,9 @@ impl<'a> Parser<'a> {
             "struct" => {
                 let mut fields = Fields::default();
                 while fields.list.is_empty() || self.symbol(',').is_some() {
-                    let name = self.word()?;
+                    let name = self.field_name()?;
                     self.symbol(':')?;
-                    fields.insert(name, self.any(depth)?);
+                    fields.insert(&name, self.any(depth)?);
                 }
                 Some(Type::Struct(fields))
             }

@@ -1,0 +1,58 @@
+//! Keeps each id with its schema.
+
+use serde::{Deserialize, Serialize};
+
+use super::records::{Entry, Key};
+use super::replay::State;
+use super::version::Version;
+use crate::model::subject::context_of;
+
+/// Over the highest ids of all contexts. Its JSON is a stored format.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdTotals {
+    pub highest: i32,
+    /// It falls if any context loses an id.
+    pub sum: i64,
+}
+
+impl State {
+    pub(crate) fn with_id_floor(&self, id_floor: i32) -> State {
+        let mut state = self.clone();
+        state.id_floor = id_floor;
+        state
+    }
+
+    pub(crate) fn next_id(&self, context: &str) -> Option<i32> {
+        self.max_id(context).max(self.id_floor).checked_add(1)
+    }
+
+    /// After `entries`, which issue at most one id.
+    pub(crate) fn id_totals(&self, entries: &[Entry]) -> IdTotals {
+        let mut totals = IdTotals::default();
+        for context in self.contexts.values() {
+            totals.highest = totals.highest.max(context.max_id);
+            totals.sum += i64::from(context.max_id);
+        }
+
+        for entry in entries {
+            if let Entry::Schema(version) = entry {
+                totals.highest = totals.highest.max(version.id);
+                totals.sum += i64::from(version.id.saturating_sub(self.max_id(context_of(&version.subject))).max(0));
+            }
+        }
+        totals
+    }
+
+    pub(crate) fn has_conflicts(&self) -> bool {
+        !self.conflicts.is_empty()
+    }
+
+    /// Overwrites one skipped record. Compaction would otherwise keep it in place of the one that defines the id.
+    pub(crate) fn resolve_conflict(&self) -> Vec<Entry> {
+        let Some((subject, number)) = self.conflicts.first() else { return Vec::new() };
+
+        let mut entries = vec![Entry::Tombstone(Key::Schema { subject: subject.clone(), version: *number })];
+        entries.extend(self.version(subject, *number).map(|kept| Entry::Schema(Box::new(Version::clone(kept)))));
+        entries
+    }
+}

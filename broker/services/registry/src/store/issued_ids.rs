@@ -1,0 +1,100 @@
+//! The schema ids that have been issued, in the metadata. Records and clients keep an id that `_schemas` has lost.
+
+use millrace_frontend::cluster::{Cluster, ClusterError, load, put};
+use millrace_metadata::Image;
+use millrace_metadata::document::{ABSENT, REGISTRY_KEY_PREFIX};
+use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
+use millrace_metadata::limits::spans_rollback;
+use serde::{Deserialize, Serialize};
+
+use super::follower::Snapshot;
+use super::topic::Leadership;
+use crate::state::IdTotals;
+
+const NAME: &str = "ids";
+
+/// The document `registry/ids`, from `millrace.version` 22 on. It covers all contexts, because any user can add one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct IssuedIds {
+    /// The id and the leader epoch of `_schemas`.
+    topic: String,
+    epoch: i32,
+    /// With the append that follows this document.
+    totals: IdTotals,
+    /// New ids are above it.
+    floor: i32,
+}
+
+impl IssuedIds {
+    /// For a log with these totals.
+    fn under(self, leadership: Leadership, found: IdTotals) -> IssuedIds {
+        let topic = leadership.topic.to_string();
+        let epoch = leadership.epoch;
+        if self.topic == topic && self.epoch == epoch {
+            return self;
+        }
+
+        let highest = self.totals.highest.max(found.highest);
+        let floor = if spans_rollback(self.epoch, epoch) {
+            // The abandoned history has issued ids that nothing here knows. The epoch has followed the clock.
+            highest.saturating_add(epoch - self.epoch)
+        } else if self.topic != topic || found.sum < self.totals.sum {
+            self.totals.highest
+        } else {
+            self.floor
+        };
+        IssuedIds { topic, epoch, totals: IdTotals { highest, ..found }, floor }
+    }
+}
+
+/// With the version of the document.
+fn current(image: &Image, snapshot: &Snapshot) -> Result<Option<(IssuedIds, u64)>, ClusterError> {
+    let Some(leadership) = snapshot.leadership.filter(|_| image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS) else {
+        return Ok(None);
+    };
+
+    let (stored, version) = load(image, REGISTRY_KEY_PREFIX, NAME)?.unwrap_or((IssuedIds::default(), ABSENT));
+    Ok(Some((stored.under(leadership, snapshot.state.id_totals(&[])), version)))
+}
+
+/// A new id must be above it. It is 0 until the topic loses an id or is rolled back.
+pub fn floor(image: &Image, snapshot: &Snapshot) -> Result<i32, ClusterError> {
+    Ok(current(image, snapshot)?.map_or(0, |(issued, _)| issued.floor))
+}
+
+/// Must succeed before an append to `snapshot` that results in `totals`. `image` has the snapshot's leader.
+pub async fn store(
+    cluster: &Cluster,
+    image: &Image,
+    snapshot: &Snapshot,
+    totals: IdTotals,
+) -> Result<(), ClusterError> {
+    let Some((mut issued, version)) = current(image, snapshot)? else { return Ok(()) };
+
+    issued.totals =
+        IdTotals { highest: totals.highest.max(issued.totals.highest), sum: totals.sum.max(issued.totals.sum) };
+    cluster.alter(vec![put(&format!("{REGISTRY_KEY_PREFIX}{NAME}"), version, &issued)?]).await
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_metadata::TopicId;
+
+    use super::*;
+
+    #[test]
+    fn only_a_loss_or_a_rollback_raises_the_floor() {
+        let topic = TopicId::from_random([1; 16]);
+        let totals = IdTotals { highest: 9, sum: 12 };
+        let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, floor: 0 };
+        let floor =
+            |topic, epoch, sum| stored.clone().under(Leadership { topic, epoch }, IdTotals { sum, ..totals }).floor;
+
+        assert_eq!(floor(topic, 3, 11), 0, "an append is in flight");
+        assert_eq!(floor(topic, 4, 12), 0, "a clean election");
+        assert_eq!(floor(topic, 4, 11), 9, "a small context has lost an id");
+        assert_eq!(floor(TopicId::from_random([2; 16]), 0, 12), 9, "a new topic");
+        assert_eq!(floor(topic, 50_003, 12), 50_009, "a restore");
+        assert_eq!(floor(topic, 50_103, 12), 50_109, "the same restore, later");
+    }
+}

@@ -1,0 +1,203 @@
+"""Positions after an unclean election, a planned stop and an expiry. No record is skipped or revived."""
+
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import test_firehose_support as firehose
+from test_lambda_support import (
+    Function,
+    as_group,
+    awslambda,
+    batch_of,
+    create,
+    kinesis,
+    output,
+    put,
+    reshard,
+    result,
+    shard,
+    stream,
+    wait_for_checkpoint,
+)
+from test_support import control, millrace, wait_for
+
+LINES = firehose.processors(AppendDelimiterToRecord={})
+LOST = [f"lost {n}" for n in range(51)]
+NEW = [f"new {n}" for n in range(200)]
+
+
+def iterator(name, kind="TRIM_HORIZON", number=0, **members):
+    start = {"StreamName": name, "ShardId": shard(number), "ShardIteratorType": kind}
+    return kinesis.get_shard_iterator(**start, **members)["ShardIterator"]
+
+
+def after(name, sequence, number=0):
+    return iterator(name, "AFTER_SEQUENCE_NUMBER", number, StartingSequenceNumber=sequence)
+
+
+def records(position):
+    return kinesis.get_records(ShardIterator=position)["Records"]
+
+
+def data(position):
+    return [record["Data"].decode() for record in records(position)]
+
+
+def archived(bucket):
+    return {line.decode() for line in firehose.lines(firehose.objects(bucket))}
+
+
+def first_partition(topic):
+    return json.loads(output("topic", "describe", topic, "-o", "json"))[0]["partitions"][0]
+
+
+def lose(topics, write):
+    """Node 2 alone stores what `write` writes, and node 3 then leads without it. Node 1 serves all calls."""
+    for topic in topics:
+        output("topic", "alter", topic, "-c", "min.insync.replicas=1")
+        output("reassign", "start", topic, "0", "--replicas", "2,3")
+        wait_for("the move", lambda topic=topic: sorted(first_partition(topic)["in_sync"]) == [2, 3])
+
+    control("stop", 3)
+    write()
+    control("kill", 2)
+    control("start", 3)
+    for topic in topics:
+        wait_for("no leader", lambda topic=topic: first_partition(topic)["leader"] != 2)
+        output("leader", "elect", topic, "--unclean", "--yes")
+
+
+def election_loses_only_the_truncated_records():
+    def index(request):
+        actions = list(map(json.loads, request.body.splitlines()))
+        if not is_open.is_set():
+            return 503, {}
+        for action, document in zip(actions[::2], actions[1::2], strict=True):
+            documents.setdefault(action["create"]["_id"], document["v"])
+        return 200, {"items": [{"create": {"status": 201}}] * (len(actions) // 2)}
+
+    def write():
+        checkpoints.extend(put("u", *LOST))
+        iterators.append(iterator("u", "LATEST"))
+        function.receives("kept", *LOST)
+        wait_for_checkpoint(uuid)
+        wait_for("the objects", lambda: len(archived("archive")) == 52)
+        awslambda.update_event_source_mapping(UUID=uuid, Enabled=False)
+
+        # The first records are delivered, and the others are in a stored plan.
+        put("search", *(json.dumps({"v": it}) for it in LOST[:20]))
+        wait_for("the documents", lambda: len(documents) == 20)
+        is_open.clear()
+        put("search", *(json.dumps({"v": it}) for it in LOST[20:]))
+        wait_for("the failure", lambda: "503" in firehose.last_error("search"))
+
+        put("split", *LOST)
+        reshard("split_shard", "split", ShardToSplit=shard(0), NewStartingHashKey=str(2**128 - 2))
+        iterators.append(iterator("split", number=1))
+
+    checkpoints, iterators, documents = [], [], {}
+    is_open = threading.Event()
+    is_open.set()
+    firehose.routes["/_bulk"] = index
+    for name in ("u", "search", "split"):
+        stream(name)
+    function = Function("u")
+    uuid = create("u")
+    firehose.create("archive", firehose.stream_source("u"), **LINES)
+    search = {"ClusterEndpoint": firehose.STAND_IN, "IndexName": "i", "BufferingHints": firehose.AT_ONCE}
+    search |= {"RoleARN": firehose.ROLE, "S3Configuration": firehose.s3("failed")}
+    source = firehose.stream_source("search")
+    firehose.firehose.create_delivery_stream(
+        DeliveryStreamName="search", AmazonopensearchserviceDestinationConfiguration=search, **source
+    )
+    [kept] = put("u", "kept")
+
+    lose(["u", "search", "split"], write)
+    numbers = put("u", *NEW)
+    put("search", *(json.dumps({"v": it}) for it in NEW))
+    put("split", *NEW)
+    is_open.set()
+
+    # The KCL drops a record whose number is not above its checkpoint.
+    assert data(after("u", checkpoints[-1])) == data(iterators[0]) == NEW
+    assert [it["SequenceNumber"] for it in records(iterator("u"))] == [kept, *numbers]
+    assert int(numbers[0]) > int(checkpoints[-1])
+    assert data(iterators[1]) == data(iterator("split", number=1)) == NEW
+    assert data(iterator("split")) == []
+
+    awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
+    function.receives("kept", *LOST, *NEW)
+    assert [it["kinesis"]["sequenceNumber"] for it in function.accepted[-200:]] == numbers
+    wait_for("the report", lambda: "Source.Truncated" in result(uuid))
+    wait_for("the new objects", lambda: archived("archive") == {"kept", *LOST, *NEW})
+    wait_for("the new documents", lambda: set(documents.values()) == {*LOST[:20], *NEW})
+
+
+def stop_hands_over_after_the_running_invocation():
+    def handler(event):
+        if batch_of(event) == ["3"] and not is_running.is_set():
+            is_running.set()
+            may_return.wait(60)
+
+    def coordinator(uuid):
+        done = millrace("group", "describe", uuid, "-o", "json")
+        return json.loads(done.stdout)[0]["coordinator"] if done.returncode == 0 else -1
+
+    is_running, may_return = threading.Event(), threading.Event()
+    stream("stop")
+    stream("idle")
+    function = Function("stop", handler)
+    uuid = create("stop", BatchSize=1)
+    owner = wait_for("an owner", lambda: max(coordinator(uuid), 0))
+    idle = [create("idle", FunctionName=f"idle{n}") for n in range(8)]
+    beside = wait_for("a neighbour", lambda: next((it for it in idle if coordinator(it) == owner), None))
+    put("stop", *map(str, range(8)))
+    assert is_running.wait(60)
+
+    with ThreadPoolExecutor() as pool:
+        stopped = pool.submit(control, "stop", owner)
+        wait_for("the handover of an idle mapping", lambda: coordinator(beside) not in (owner, -1))
+        may_return.set()
+        stopped.result()
+    function.receives(*map(str, range(8)))
+    assert as_group(uuid)["coordinator"] != owner
+
+
+def test_expired_records_stay_expired():
+    [first, *_] = stream("old", *LOST)
+    position = iterator("old")
+    disabled = Function("disabled")
+    uuid = create("old", FunctionName="disabled", Enabled=False)
+    output("topic", "alter", "old", "-c", "retention.ms=500", "--yes")
+    wait_for("the expiry", lambda: data(iterator("old")) == [])
+
+    kinesis.increase_stream_retention_period(StreamName="old", RetentionPeriodHours=48)
+    put("old", "new")
+    for start in (iterator("old"), iterator("old", "AT_TIMESTAMP", Timestamp=1), after("old", first), position):
+        assert data(start) == ["new"]
+
+    reshard("split_shard", "old", ShardToSplit=shard(0), NewStartingHashKey="100")
+    function = Function("old")
+    later = create("old")
+    function.receives("new")
+    wait_for("the result", lambda: result(later) != "No records processed")
+    assert result(later) == "OK"
+
+    awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
+    disabled.receives("new")
+    wait_for("the report", lambda: "Source.RecordsExpired" in result(uuid))
+
+
+def test_every_shard_of_a_large_idle_stream_is_watched():
+    stream("wide", shards=300)
+    function = Function("wide")
+    create("wide")
+    firehose.create("wide", firehose.stream_source("wide"), **LINES)
+
+    for sent in (300, 600):
+        entries = [
+            {"PartitionKey": "k", "ExplicitHashKey": str(2**128 // 300 * n), "Data": str(sent - n)} for n in range(300)
+        ]
+        assert kinesis.put_records(StreamName="wide", Records=entries)["FailedRecordCount"] == 0
+        wait_for("the records", lambda sent=sent: len(function.accepted) == len(archived("wide")) == sent)
