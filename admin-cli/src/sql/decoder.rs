@@ -48,7 +48,9 @@ pub fn run_decoder() -> Result<(), Error> {
         let response = server.as_ref().map_err(Clone::clone).and_then(|it| runtime.block_on(it.respond(request)));
         let written = match response {
             Ok(json) => writeln!(output, "ok {json}"),
-            Err(LookupError::Refused(why)) => writeln!(output, "refused {}", serde_json::Value::from(why)),
+            Err(LookupError::NotFound(why) | LookupError::Refused(why)) => {
+                writeln!(output, "refused {}", serde_json::Value::from(why))
+            }
             Err(LookupError::Unavailable(why)) => writeln!(output, "unavailable {}", serde_json::Value::from(why)),
         };
         written.map_err(failed)?;

@@ -99,7 +99,7 @@ impl Subcommand for Sql {
         let mut stop = cx.stop()?;
         let dir = Session::directory().map_err(failure::of_manager)?;
         let references = reference::load(&BTreeMap::from_iter(self.reference), dir.path()).await;
-        let job = Job {
+        let mut job = Job {
             mode,
             sql: Some(sql.clone()),
             bounded: self.bounded,
@@ -111,6 +111,7 @@ impl Subcommand for Sql {
             extra_jars: sql_jars::load(&self.jar, dir.path()).await.map_err(failure::of_manager)?,
             ..Job::default()
         };
+        job.add_formats(self.offline).await.map_err(|error| Error::failed(error.to_string(), ""))?;
 
         let mut session = Session::start(&runner, &job, dir, self.verbose).await.map_err(failure::of_manager)?;
         let mut printer = Printer::new(cx.format() == Format::Json);

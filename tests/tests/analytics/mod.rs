@@ -15,7 +15,10 @@ pub fn fetch_flink() -> Result<()> {
     require::program("java");
     let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
     let mut command = Command::new(program("millrace"));
-    let output = command.env("MILLRACE_CACHE", cache_dir()).args(["-b", &broker.addr(), "sql", "("]).output()?;
+    let output = command
+        .env("MILLRACE_CACHE", cache_dir())
+        .args(["-b", &broker.addr(), "sql", "( 'format' = 'avro'"])
+        .output()?;
     broker.stop()?;
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(error.contains("syntax error"), "{error}");
@@ -43,6 +46,11 @@ fn a_query_aggregates_a_topic() -> Result<()> {
 
 mod full {
     use super::*;
+
+    #[test]
+    fn sql_writes_to_a_merged_stream_and_in_avro() -> Result<()> {
+        machine()?.python("destinations", "merged_stream_and_avro")
+    }
 
     #[test]
     fn topics_are_tables() -> Result<()> {

@@ -121,6 +121,7 @@ impl RunFiles {
             snapshot,
             ..application.spec.job(&application.name, &application.id, &self.application, kafka)
         };
+        job.add_formats(false).await.map_err(|error| Error::Failed(error.to_string()))?;
 
         let ignores = application.allow_non_restored_state.to_string();
         job.flink.insert("execution.state-recovery.ignore-unclaimed-state".into(), ignores);

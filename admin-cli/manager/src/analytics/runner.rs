@@ -24,7 +24,7 @@ const SHARED_SOURCES: &[Source] = sources!["src":
 const SOURCES_1_20: &[Source] = sources!["1.20/src": "Release.java"];
 const SOURCES_2_2: &[Source] = sources!["2.2/src":
     "Aggregates.java" "FinalRows.java" "ForestSerializer.java" "HeldWatermarks.java" "InferredType.java"
-    "JsonValues.java" "KinesisTable.java" "LambdaClient.java" "LambdaSink.java" "LambdaTable.java"
+    "JsonValues.java" "KinesisTable.java" "LambdaClient.java" "LambdaSink.java" "LambdaTable.java" "OpenShards.java"
     "RandomCutForestFunction.java" "ReferenceTable.java" "Release.java" "Results.java" "SchemaIdHeader.java"
     "Schemas.java" "Script.java" "TopicCatalog.java" "TopicSource.java" "TopicTableFactory.java" "Topics.java"
     "ValueFormat.java"
@@ -116,6 +116,32 @@ pub struct Job {
     pub state_url: Option<String>,
     pub snapshot: Option<PathBuf>,
     pub transactional_id: Option<String>,
+}
+
+impl Job {
+    /// Fetches the format `avro` if the SQL names it. It is not on the runner's class path, where it would replace the one in a
+    /// user's jar, and for the same reason it follows the user's jars.
+    ///
+    /// # Errors
+    /// If the jar is not available, and the user has given none.
+    pub async fn add_formats(&mut self, is_offline: bool) -> Result<(), java::Error> {
+        if !self.sql.as_deref().is_some_and(names_avro) {
+            return Ok(());
+        }
+
+        let repository = Repository::from_env()?.offline(is_offline);
+        match repository.fetch(include_str!("../../flink/avro/jars.lock"), |_, _| {}).await {
+            Ok(jars) => self.extra_jars.extend(jars),
+            Err(error) if self.extra_jars.is_empty() => return Err(error),
+            // Flink reports it if none of the user's jars has the format.
+            Err(_) => {}
+        }
+        Ok(())
+    }
+}
+
+fn names_avro(sql: &str) -> bool {
+    sql.split_whitespace().collect::<String>().contains("format'='avro'")
 }
 
 /// How the runner decodes records with a schema id.

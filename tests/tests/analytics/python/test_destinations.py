@@ -3,7 +3,7 @@
 import json
 
 import boto3
-from test_analytics_support import PATIENCE, ROLE, Application, Broker, produce
+from test_analytics_support import PATIENCE, ROLE, Application, Broker, committed, produce, query
 from test_support import HOME, Manager, kill, millrace, wait_for
 
 ENDPOINT = "127.0.0.1:4566"
@@ -40,6 +40,22 @@ def streams():
         wait_for("the output", lambda: len(read(kinesis, "doubled")) >= 20, PATIENCE)
         assert read(kinesis, "doubled") == list(range(0, 40, 2))
         application.delete()
+
+
+def merged_stream_and_avro():
+    with Broker("--override", f"aws.listeners={ENDPOINT}"):
+        kinesis = client("kinesis")
+        kinesis.create_stream(StreamName="merged", ShardCount=1)
+        kinesis.split_shard(StreamName="merged", ShardToSplit="shardId-0", NewStartingHashKey="100")
+        kinesis.merge_shards(StreamName="merged", ShardToMerge="shardId-1", AdjacentShardToMerge="shardId-2")
+        produce("numbers", [{"n": n, "pad": "x" * 500} for n in range(2000)])
+
+        rows = query("""
+            CREATE TABLE merged (n BIGINT, pad STRING); INSERT INTO merged SELECT n, pad FROM numbers;
+            CREATE TABLE packed (kg INT NOT NULL) WITH ('format' = 'avro'); INSERT INTO packed VALUES (33);
+            SELECT kg FROM packed""")
+        assert read(kinesis, "merged") == list(range(2000))
+        assert (rows, committed("packed")) == ([{"kg": 33}], ["B"])
 
 
 def create_delivery_stream(name, **source):

@@ -186,6 +186,11 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
             options.putIfAbsent("properties.transaction.timeout.ms", "900000");
         }
 
+        String topic = ownTopic(table, options);
+        if (topic != null && job.mode() != Job.Mode.DRY_RUN) {
+            OpenShards.avoid(topics.closedPartitions(topic), options);
+        }
+
         DynamicTableSink sink = FactoryUtil.createDynamicTableSink(
                 uses(table, LambdaTable.CONNECTOR) ? new LambdaTable() : null,
                 name,

@@ -11,6 +11,7 @@ import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.apache.flink.table.catalog.exceptions.CatalogException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
@@ -35,6 +36,7 @@ final class Topics {
     private static final String KEEP_DELIVERED = "delete.retention.ms";
 
     private static final Duration KEEP_DELIVERED_TIME = Duration.ofHours(24);
+    private static final String CLOSED_PARTITIONS = "kinesis.closed.partitions";
 
     private final Map<String, Object> settings = new HashMap<>();
     /** Null without a registry. */
@@ -87,6 +89,20 @@ final class Topics {
         await(
                 "set " + KEEP_DELIVERED + " of the topic " + topic,
                 admin().incrementalAlterConfigs(Map.of(resource, List.of(change))).all());
+    }
+
+    /** The partitions of a stream that have no open shard. Empty if the user may not describe its settings. */
+    List<Integer> closedPartitions(String topic) {
+        ConfigResource resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+        ConfigEntry closed;
+        try {
+            closed = admin().describeConfigs(List.of(resource)).values().get(resource).get().get(CLOSED_PARTITIONS);
+        } catch (ExecutionException | InterruptedException reportedByTheProducer) {
+            return List.of();
+        }
+        return closed == null
+                ? List.of()
+                : Stream.of(closed.value().split(",")).map(Integer::valueOf).toList();
     }
 
     /** Uses the broker's defaults, and compaction for a table with a primary key. */
