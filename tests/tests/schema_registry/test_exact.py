@@ -76,6 +76,7 @@ def test_a_value_takes_the_branch_that_holds_it_exactly():
         (["null", DECIMAL, "string"], "007"),
         (["null", "double", "string"], "NaN"),
         (["int", "float"], 16777217.0),
+        (["null", {"type": "map", "values": "long"}, "long", "double"], {"long": 1}),
     ]
     schema = record("Exact", *(field(f"f{index}", kind) for index, (kind, _) in enumerate(cases)))
     value = {f"f{index}": given for index, (_, given) in enumerate(cases)}
@@ -90,6 +91,8 @@ def test_what_a_type_cannot_hold_is_refused_by_name():
         ("float", "1e39"),
         ("double", "1e999"),
         ("float", "1e-60"),
+        ("float", "16777217.00"),
+        ("float", "1.6777217e7"),
         ("int", "1200.5"),
         ("double", "9007199254740993"),
         ({"type": "long", "logicalType": "local-timestamp-millis"}, '"2026-01-31T08:00:00+05:00"'),
@@ -169,7 +172,7 @@ def test_a_required_field_is_required():
     topic("required", f'syntax = "proto2"; {message} extend M {{ optional M extra = 5; }}', "PROTOBUF")
     assert encoded("required", ['{"id": "", "[extra]": {"id": ""}}']) == [bytes.fromhex("00 2a02 4a00 4a00")]
 
-    refuses("required", '{"id": "", "[extra]": {}}', "extra: the required field id")
+    refuses("required", '{"id": "", "[extra]": {}}', "[extra]: the required field id")
     refuses("required", "{}", "the required field id")
     refuses("required", '{"id": "", "more": [{}]}', "more: the required field id")
 
@@ -267,6 +270,7 @@ def test_concatenated_messages_merge_as_in_protobufs_library():
     payloads = [b"".join(sample(3).SerializeToString() for _ in range(6)) for _ in range(100)]
     lines = decoded("merged", number, [b"\0" + it for it in payloads])
     assert [json_format.Parse(line, kind()) for line in lines] == [kind.FromString(it) for it in payloads]
+    assert [kind.FromString(it[1:]) for it in encoded("merged", lines)] == [kind.FromString(it) for it in payloads]
 
 
 def test_a_group_stays_behind_the_messages_before_it():
@@ -298,3 +302,53 @@ def test_eight_bytes_with_a_known_id_are_not_silently_an_integer():
 
     create_topic("longs")
     assert decoded("longs", 99_999, [bytes(3)]) == [str(99_999 << 24)]
+
+
+def test_reals_and_raw_fields_return_to_the_same_bytes():
+    fields = "repeated float f = 1; repeated double d = 2; google.protobuf.DoubleValue w = 3; double one = 4;"
+    number, kind = message_topic(
+        "bits", fields + "repeated google.protobuf.Any a = 5; google.protobuf.Timestamp t = 6;"
+    )
+    rng = random.Random(4)
+
+    message = kind(w={"value": -0.0}, a=[{}, {"type_url": "/other.N", "value": b"\x08"}])
+    message.f.extend(
+        filter(math.isfinite, struct.unpack("<5002f", bytes.fromhex("fd43ae15 ffff7f7f") + rng.randbytes(20_000)))
+    )
+    message.d.extend(filter(math.isfinite, struct.unpack("<5000d", rng.randbytes(40_000))))
+    message.a.add().Pack(kind(one=-0.0))
+
+    payloads = [b"\0" + message.SerializeToString()]
+    assert encoded("bits", decoded("bits", number, payloads)) == payloads
+    refuses("bits", '{"t": {"nanos": -1}}', "t: expected")
+    refuses("bits", '{"a": [{"@type": "/google.protobuf.Value"}]}', "a: expected")
+
+
+def test_no_member_is_dropped():
+    message_topic("twice", "int32 a_b = 1; map<int32, int32> m = 2; M inner = 3; oneof o { int32 x = 4; int32 y = 5; }")
+    refuses("twice", '{"inner": {"a_b": 1, "aB": 2}}', "inner: aB: another member")
+    refuses("twice", '{"m": {"1": 1, "01": 2}}', "m: 01: another member")
+    refuses("twice", '{"x": 0, "y": 0}', "y: another field")
+
+    topic("repeated", {"type": "map", "values": "int"})
+    refuses("repeated", '{"a": 1, "a": 2}', "a: the member is repeated")
+
+    renamed = 'optional int32 id = 1 [json_name = "oldId"]; optional int32 new_id = 2 [json_name = "id"];'
+    topic("renamed", f'syntax = "proto2"; message M {{ {renamed} }}', "PROTOBUF")
+    refuses("renamed", '{"id": 5}', "id names two fields; write oldId or new_id")
+
+    topic("closed", 'syntax = "proto2"; message M { required E e = 1; } enum E { A = 0; }', "PROTOBUF")
+    refuses("closed", '{"e": 7}', "e: expected E")
+
+
+def test_subjects_must_agree_on_all_that_an_any_contains():
+    number, kind = message_topic("ledger", "google.protobuf.Any event = 1;")
+    for name in ("debit", "credit"):
+        register(
+            name, f'syntax = "proto3"; message Pay {{ Sum s = 1; }} message Sum {{ int32 {name} = 1; }}', "PROTOBUF"
+        )
+
+    [line] = decoded(
+        "ledger", number, [b"\0" + kind(event={"type_url": "/Pay", "value": b"\x0a\0"}).SerializeToString()]
+    )
+    assert json.loads(line) == {"event": {"type_url": "/Pay", "value": "CgA="}}

@@ -56,10 +56,8 @@ impl Encoder {
         let mut out = self.prefix.clone();
         match &self.target {
             Target::Plain(format) => return format.encode(text).unwrap_or_else(|| Ok(text.into())),
-            Target::Avro(schema) => schema.encode(&Json::parse(text).map_err(DataError::new)?, &mut out)?,
-            Target::Protobuf(message) => {
-                ProtobufSchema::encode(message, Json::parse(text).map_err(DataError::new)?, &mut out)?
-            }
+            Target::Avro(schema) => schema.encode(&Json::parse_data(text)?, &mut out)?,
+            Target::Protobuf(message) => ProtobufSchema::encode(message, &Json::parse_data(text)?, &mut out)?,
             Target::Json(validator) => {
                 validator.check(text)?;
                 out.extend(text.trim_ascii().bytes());

@@ -6,6 +6,7 @@ use indexmap::IndexMap;
 use jsonc_parser::ast::Value;
 use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
 
+use crate::error::{DataError, excerpt};
 use crate::limits::MAX_JSON_DEPTH;
 
 /// Deeper levels get no further indentation, so that the output stays proportional to the input.
@@ -45,17 +46,34 @@ pub(crate) enum JsonError {
     Empty,
     #[error("the JSON has more than {MAX_JSON_DEPTH} levels of nesting")]
     TooDeep,
+    #[error("{0}: the member is repeated")]
+    Repeated(String),
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Repeats {
+    KeepLast,
+    Refuse,
 }
 
 impl Json {
     /// Of repeated members, the last value stays at the first position.
     pub fn parse(text: &str) -> Result<Json, JsonError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        let parsed = parse_to_ast(text, &CollectOptions::default(), &SYNTAX)?;
-        Json::convert(parsed.value.ok_or(JsonError::Empty)?, 0)
+        Json::parse_with(text, Repeats::KeepLast)
     }
 
-    fn convert(value: Value<'_>, depth: usize) -> Result<Json, JsonError> {
+    /// For a record, which must not lose a value.
+    pub fn parse_data(text: &str) -> Result<Json, DataError> {
+        Json::parse_with(text, Repeats::Refuse).map_err(DataError::new)
+    }
+
+    fn parse_with(text: &str, repeats: Repeats) -> Result<Json, JsonError> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let parsed = parse_to_ast(text, &CollectOptions::default(), &SYNTAX)?;
+        Json::convert(parsed.value.ok_or(JsonError::Empty)?, 0, repeats)
+    }
+
+    fn convert(value: Value<'_>, depth: usize, repeats: Repeats) -> Result<Json, JsonError> {
         if depth > MAX_JSON_DEPTH {
             return Err(JsonError::TooDeep);
         }
@@ -68,14 +86,17 @@ impl Json {
             Value::Array(array) => {
                 let mut items = Vec::with_capacity(array.elements.len());
                 for item in array.elements {
-                    items.push(Json::convert(item, depth + 1)?);
+                    items.push(Json::convert(item, depth + 1, repeats)?);
                 }
                 Json::Array(items)
             }
             Value::Object(object) => {
                 let mut members = Members::with_capacity(object.properties.len());
                 for member in object.properties {
-                    members.insert(member.name.into_string(), Json::convert(member.value, depth + 1)?);
+                    if repeats == Repeats::Refuse && members.contains_key(member.name.as_str()) {
+                        return Err(JsonError::Repeated(excerpt(member.name.as_str())));
+                    }
+                    members.insert(member.name.into_string(), Json::convert(member.value, depth + 1, repeats)?);
                 }
                 Json::object(members)
             }
@@ -109,6 +130,20 @@ impl Json {
 
     pub fn get(&self, name: &str) -> Option<&Json> {
         self.as_object()?.get(name)
+    }
+
+    pub fn mismatch(&self, expected: &str) -> DataError {
+        let found = match self {
+            Json::Array(_) => "an array".to_owned(),
+            Json::Object(_) => "an object".to_owned(),
+            Json::Text(text) => format!("{:?}", excerpt(text)),
+            Json::Number(digits) if matches!(expected, "float" | "double") => {
+                format!("{}, which it would round", excerpt(digits))
+            }
+            Json::Number(digits) => excerpt(digits),
+            Json::Null | Json::Bool(_) => self.to_string(),
+        };
+        DataError(format!("expected {}, found {found}", excerpt(expected)))
     }
 
     /// With the members of all objects sorted by name.

@@ -51,7 +51,11 @@ pub fn holds(digits: &str, parsed: impl Into<f64> + std::fmt::Display) -> bool {
         return true;
     }
 
-    let whole = unsigned.strip_suffix(".0").unwrap_or(unsigned).trim_start_matches('0');
+    // `1.25e20` does not give its last digits, so it is an approximation like `0.1`.
+    let mantissa = unsigned.split(['e', 'E']).next().unwrap_or(unsigned);
+    let given = mantissa.bytes().filter(u8::is_ascii_digit).count();
+    let plain = whole_digits(unsigned).filter(|plain| plain.len() <= given);
+    let whole = plain.as_deref().or(unsigned.strip_suffix(".0")).unwrap_or(unsigned).trim_start_matches('0');
     if whole.bytes().all(|digit| digit.is_ascii_digit()) {
         return [parsed.to_string(), format!("{parsed:.0}")]
             .iter()
@@ -59,9 +63,7 @@ pub fn holds(digits: &str, parsed: impl Into<f64> + std::fmt::Display) -> bool {
     }
 
     let parsed: f64 = parsed.into();
-    let mut mantissa = digits.bytes().take_while(|digit| !matches!(digit, b'e' | b'E'));
-
-    parsed.is_finite() && (parsed != 0.0 || !mantissa.any(|digit| matches!(digit, b'1'..=b'9')))
+    parsed.is_finite() && (parsed != 0.0 || !mantissa.bytes().any(|digit| matches!(digit, b'1'..=b'9')))
 }
 
 /// Parsers take the second 60 of an ISO 8601 time for 59.

@@ -1,10 +1,11 @@
 //! The types of `google.protobuf.Any` values that other subjects define.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use prost_reflect::MessageDescriptor;
+use prost::Message;
+use prost_reflect::{Kind, MessageDescriptor, Syntax};
 
 use crate::protobuf::{ProtobufSchema, WrittenName};
 use crate::source::{SchemaKind, Source};
@@ -70,5 +71,38 @@ fn only_definition(name: &str, sources: &[Source]) -> Option<(MessageDescriptor,
     let mut found = sources.iter().filter_map(|source| ProtobufSchema::parse(source).ok()?.packed_type(name));
     let first = found.next()?;
 
-    found.all(|(other, _)| other.descriptor_proto() == first.0.descriptor_proto()).then_some(first)
+    let expected = definitions(&first.0);
+    found.all(|(other, names)| names == first.1 && definitions(&other) == expected).then_some(first)
+}
+
+/// Of every type and extension that a message of this type can contain, by full name.
+fn definitions(root: &MessageDescriptor) -> BTreeMap<String, (Syntax, Vec<u8>)> {
+    let mut found = BTreeMap::new();
+    let mut pending = vec![Kind::Message(root.clone())];
+
+    while let Some(kind) = pending.pop() {
+        match kind {
+            Kind::Enum(it) if !found.contains_key(it.full_name()) => {
+                found.insert(
+                    it.full_name().to_owned(),
+                    (it.parent_file().syntax(), it.enum_descriptor_proto().encode_to_vec()),
+                );
+            }
+            Kind::Message(it) if !found.contains_key(it.full_name()) => {
+                let syntax = it.parent_file().syntax();
+                found.insert(it.full_name().to_owned(), (syntax, it.descriptor_proto().encode_to_vec()));
+                pending.extend(it.fields().map(|field| field.kind()));
+
+                for extension in it.extensions() {
+                    found.insert(
+                        extension.full_name().to_owned(),
+                        (syntax, extension.field_descriptor_proto().encode_to_vec()),
+                    );
+                    pending.push(extension.kind());
+                }
+            }
+            _ => {}
+        }
+    }
+    found
 }

@@ -43,14 +43,14 @@ impl SchemaKind {
 }
 
 /// A referenced schema, under the name that its reference gives it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Document {
     pub name: String,
     pub text: Arc<str>,
 }
 
 /// Everything that a parser may read.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Source {
     pub kind: SchemaKind,
     pub text: Arc<str>,

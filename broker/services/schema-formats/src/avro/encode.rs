@@ -23,7 +23,7 @@ impl AvroSchema {
         }
 
         // Confluent's serializers write top-level bytes without their length.
-        let bytes = writer.binary(root, value).ok_or_else(|| mismatch(&describe(root), value))?;
+        let bytes = writer.binary(root, value).ok_or_else(|| value.mismatch(&describe(root)))?;
         out.extend(bytes);
         Ok(())
     }
@@ -73,7 +73,7 @@ impl Writer<'_> {
                 self.out.extend((!members.is_empty()).then_some(0));
                 Ok(())
             }
-            _ => self.scalar(own, value).ok_or_else(|| mismatch(&describe(own), value)),
+            _ => self.scalar(own, value).ok_or_else(|| value.mismatch(&describe(own))),
         }
     }
 
@@ -122,25 +122,31 @@ impl Writer<'_> {
         if let Some((name, inner)) = value.as_object().filter(|members| members.len() == 1).and_then(|it| it.first()) {
             let named = (0..branches.len()).find(|index| branch(*index).full_name() == *name);
             if let Some(index) = named {
-                let is_first = (schema.is_labelled(own, branches[index]) || own.overlap.is_some()) && !self.is_default;
+                // A label that `decode` would not print may be a key of a map.
+                let is_needed = schema.is_labelled(own, branches[index])
+                    || own.overlap.as_ref().is_some_and(|it| it.needs_label(branches[index], &start_of(inner)));
+                let is_first = is_needed && !self.is_default;
                 candidates.insert(if is_first { 0 } else { candidates.len() }, (index, inner));
             }
         }
 
         let start = self.out.len();
         let mut errors = Vec::new();
-        for (index, value) in candidates {
+        let mut of_label = None;
+        for (index, candidate) in candidates {
             self.length(index);
-            match self.value(branches[index], value) {
+            match self.value(branches[index], candidate) {
                 Ok(()) => return Ok(()),
                 Err(_) if matches!(branch(index).kind, Kind::Null) => {}
+                Err(error) if !std::ptr::eq(candidate, value) => of_label = Some(error),
                 Err(error) => errors.push(error),
             }
             self.out.truncate(start);
         }
 
         let names: Vec<String> = (0..branches.len()).map(|index| branch(index).full_name()).collect();
-        Err(errors.pop().filter(|_| errors.is_empty()).unwrap_or_else(|| mismatch(&names.join(" or "), value)))
+        let only = errors.pop().filter(|_| errors.is_empty());
+        Err(of_label.or(only).unwrap_or_else(|| value.mismatch(&names.join(" or "))))
     }
 
     fn scalar(&mut self, own: &Type, value: &Json) -> Option<()> {
@@ -205,6 +211,18 @@ impl Writer<'_> {
     }
 }
 
+/// As much of its text as decides whether it needs a label.
+fn start_of(value: &Json) -> String {
+    match value {
+        Json::Text(_) => '"'.into(),
+        Json::Number(digits) => digits.clone(),
+        Json::Object(members) => {
+            members.first().map_or_else(String::new, |(name, _)| format!("{{{}", Json::text(name)))
+        }
+        Json::Null | Json::Bool(_) | Json::Array(_) => String::new(),
+    }
+}
+
 /// Also `1200.0` and `12e2`.
 fn whole_number(value: &Json) -> Option<i64> {
     let Json::Number(digits) = value else { return None };
@@ -238,15 +256,4 @@ fn describe(own: &Type) -> String {
         (None, Kind::Enum { .. }) => format!("a symbol of {}", own.full_name()),
         (None, _) => own.full_name(),
     }
-}
-
-fn mismatch(expected: &str, value: &Json) -> DataError {
-    let found = match value {
-        Json::Array(_) => "an array".to_owned(),
-        Json::Object(_) => "an object".to_owned(),
-        Json::Text(text) => format!("{:?}", excerpt(text)),
-        Json::Number(digits) => excerpt(digits),
-        Json::Null | Json::Bool(_) => value.to_string(),
-    };
-    DataError(format!("expected {}, found {found}", excerpt(expected)))
 }

@@ -10,6 +10,9 @@ use super::model::JsonSchema;
 use super::resources::DEFAULT_BASE;
 use crate::error::{DataError, excerpt};
 
+/// The library keeps the errors of all alternatives, which can double with each level.
+const MAX_EXPLAINED_DEPTH: usize = 12;
+
 pub struct Validator(jsonschema::Validator);
 
 /// The references of a schema, by URL.
@@ -35,9 +38,26 @@ impl Validator {
 
     pub fn check(&self, json: &str) -> Result<(), DataError> {
         let value: Value = serde_json::from_str(json).map_err(|error| DataError(format!("invalid JSON: {error}")))?;
+        if self.0.is_valid(&value) {
+            return Ok(());
+        }
+        if depth(&value) > MAX_EXPLAINED_DEPTH {
+            return Err(DataError(format!(
+                "it does not fit the schema; the field is named only up to {MAX_EXPLAINED_DEPTH} levels of nesting"
+            )));
+        }
+
         self.0.validate(&value).map_err(|error| match error.instance_path().as_str() {
             "" => DataError::new(error.masked()),
             path => DataError::new(error.masked()).within(excerpt(path)),
         })
+    }
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
     }
 }

@@ -1,12 +1,12 @@
 //! Converts between Protobuf records and JSON.
 
-use prost_reflect::{DynamicMessage, Kind, MessageDescriptor};
+use prost_reflect::MessageDescriptor;
 
 use super::indexes::{self, MAX_CANDIDATES};
+use super::input;
 use super::json::{PackedTypes, Writer};
 use super::schema::ProtobufSchema;
 use super::similar_names::WrittenName;
-use super::{input, wire};
 use crate::error::{DataError, excerpt};
 use crate::json::Json;
 use crate::limits::MAX_DECODED_BYTES;
@@ -85,12 +85,9 @@ impl ProtobufSchema {
         })
     }
 
-    pub fn encode(kind: &MessageDescriptor, mut json: Json, out: &mut Vec<u8>) -> Result<(), DataError> {
-        input::make_exact(&Kind::Message(kind.clone()), &mut json)?;
-        let message = deserialize(kind, &json).map_err(|error| locate(kind, &json).unwrap_or(error))?;
-
+    pub fn encode(kind: &MessageDescriptor, json: &Json, out: &mut Vec<u8>) -> Result<(), DataError> {
         indexes::write(kind, out);
-        out.extend(wire::encode(message)?);
+        out.extend(input::message(kind, json)?);
         Ok(())
     }
 }
@@ -99,16 +96,4 @@ impl Interpretation {
     fn of(kind: MessageDescriptor, json: String) -> Interpretation {
         Interpretation { kind, json, alternatives: Vec::new() }
     }
-}
-
-fn deserialize(kind: &MessageDescriptor, json: &Json) -> Result<DynamicMessage, DataError> {
-    DynamicMessage::deserialize(kind.clone(), json.to_value()).map_err(DataError::new)
-}
-
-/// The error of the first field that fails alone, because the library names none.
-fn locate(kind: &MessageDescriptor, json: &Json) -> Option<DataError> {
-    json.as_object()?.iter().find_map(|(name, value)| {
-        let alone = Json::object([(name.clone(), value.clone())].into());
-        Some(deserialize(kind, &alone).err()?.within(excerpt(name)))
-    })
 }

@@ -9,12 +9,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message;
 use prost::encoding::WireType;
-use prost_reflect::{DynamicMessage, Kind, MapKey, MessageDescriptor, Value};
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, MapKey, MessageDescriptor, Value};
 use serde::Serialize;
 
 use super::fields::{Fields, Raw, wire_type_of};
 use super::similar_names::WrittenName;
-use super::wire::imported_type;
+
 use crate::error::DataError;
 use crate::limits::MAX_VALUE_DEPTH;
 
@@ -28,7 +28,7 @@ pub type PackedTypes<'a> = &'a dyn Fn(&str) -> Option<(MessageDescriptor, Writte
 
 /// How the mapping writes a well-known type.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Form {
+pub(super) enum Form {
     Any,
     Text,
     /// The value of its only field.
@@ -39,7 +39,7 @@ enum Form {
 }
 
 impl Form {
-    fn of(kind: &MessageDescriptor) -> Option<Form> {
+    pub fn of(kind: &MessageDescriptor) -> Option<Form> {
         match kind.full_name().strip_prefix("google.protobuf.")? {
             "Any" => Some(Form::Any),
             "Timestamp" | "Duration" | "FieldMask" => Some(Form::Text),
@@ -375,6 +375,11 @@ fn text_of(kind: &MessageDescriptor, parts: &[Raw<'_>]) -> Option<serde_json::Va
         message.merge(part.bytes).ok()?;
     }
     serde_json::to_value(message).ok()
+}
+
+/// A message of the schema that has `any`, or a well-known one.
+pub(super) fn imported_type(any: &MessageDescriptor, name: &str) -> Option<MessageDescriptor> {
+    any.parent_pool().get_message_by_name(name).or_else(|| DescriptorPool::global().get_message_by_name(name))
 }
 
 fn key_text(key: &MapKey) -> String {

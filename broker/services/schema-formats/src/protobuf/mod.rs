@@ -13,10 +13,10 @@ mod json;
 mod normalize;
 mod options;
 mod print;
+mod scalars;
 mod schema;
 mod shape;
 mod similar_names;
-mod wire;
 
 pub use json::PackedTypes;
 pub use schema::ProtobufSchema;
