@@ -78,6 +78,17 @@ def test_a_subject_in_another_context_needs_the_rights_of_its_topic():
     assert code("GET", "/subjects/orders-key/versions/latest", user=BOB) == 40301
 
 
+def test_a_denial_applies_to_a_referenced_subject_in_a_context():
+    register(":.c:secret-value", record("Secret"), user=ADMIN)
+    register(
+        ":.c:open", ["Secret"], user=ADMIN, references=[{"name": "Secret", "subject": "secret-value", "version": 1}]
+    )
+
+    assert ok("GET", "/subjects/:.c:open/versions/1", user=BOB)
+    assert code("GET", "/subjects/:.c:secret-value/versions/1", user=BOB) == 40301
+    assert code("GET", "/subjects/:.c:open/versions/1?format=resolved", user=BOB) == 40301
+
+
 def test_only_an_administrator_chooses_an_id():
     assert millrace("acl", "add", "ANONYMOUS", "all", "cluster").returncode == 0
     grant("bob", AclOperation.ALL, "mine")

@@ -4,7 +4,7 @@ import json
 
 from confluent_kafka import Producer
 from test_registry_support import ADMIN, KAFKA, code, create_topic, ok, produce, read, record, register, request
-from test_support import control, millrace, wait_for
+from test_support import control, metric, millrace, wait_for
 
 
 def entry(key, value):
@@ -99,10 +99,23 @@ def test_a_second_migration_changes_no_id():
     other = json.dumps(record("Other"))
     before = ok("GET", "/schemas")
     produce("_schemas", [schema(*it, schema=other) for it in [("later", 1, 42), ("confluent", 1, 30), ("x", 1, 10)]])
+    produce("_schemas", [schema("y", 1, 42, key={"seq": 9000, "node": 1}, schema=other)])
     wait_for("the compaction", is_compacted)
     restart()
 
     assert [(it["id"], it["schema"]) for it in ok("GET", "/schemas")] == [(it["id"], it["schema"]) for it in before]
+
+
+def test_an_overwritten_version_does_not_free_its_id():
+    produce("_schemas", [schema("z", 1, 5), schema("z", 1, 6), schema("w", 1, 5, schema='"int"')])
+    assert "w" not in ok("GET", "/subjects")
+    assert code("GET", "/schemas/ids/5") == 40403
+
+
+def test_a_migrated_id_reaches_the_metadata():
+    before = metric("millrace_metadata_index")
+    produce("_schemas", [schema("migrated", 1, 50)])
+    wait_for("the document", lambda: metric("millrace_metadata_index") > before)
 
 
 def without_a_registry_the_topic_is_ordinary():
@@ -126,4 +139,4 @@ def again_the_registry_has_the_migrated_records_and_issues_no_id_twice():
     # Retention would delete what the registry writes.
     assert code("POST", "/subjects/c/versions", request(record("C"))) == 50001
     assert millrace("topic", "alter", "_schemas", "-c", "cleanup.policy=compact", "--yes").returncode == 0
-    assert register("c", record("C")) == 43
+    assert register("c", record("C")) == 51

@@ -23,6 +23,7 @@ const MAX_WORKERS: usize = 4;
 const FRESHNESS_WAIT: Duration = Duration::from_secs(2);
 /// A link's copy of the topic cannot be written before its promotion.
 const REPAIR_BACKOFF: Duration = Duration::from_secs(5);
+const ID_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Settings {
     pub cluster_id: String,
@@ -79,11 +80,32 @@ impl Registry {
 
     /// Protects the topic if this broker serves the registry. Otherwise the topic may belong to another registry.
     pub async fn protect(self: Arc<Self>, is_serving: bool) {
-        tokio::join!(presence::announce(&self.follower.cluster, is_serving), async {
+        tokio::join!(presence::announce(&self.follower.cluster, is_serving), self.record_ids(is_serving), async {
             while is_serving && let Some(snapshot) = self.follower.with_conflicts().await {
                 self.repair(snapshot).await;
             }
         });
+    }
+
+    async fn record_ids(&self, is_serving: bool) {
+        if !is_serving {
+            return;
+        }
+
+        let cluster = &self.follower.cluster;
+        loop {
+            sleep(ID_CHECK_INTERVAL).await;
+
+            // An append after this image changes the document's version.
+            let image = cluster.image();
+            if self.follower.latest().is_some_and(|snapshot| issued_ids::is_outdated(&image, &snapshot))
+                && let Ok(snapshot) = self.follower.current().await
+                && issued_ids::is_outdated(&image, &snapshot)
+                && let Err(error) = issued_ids::store(cluster, &image, &snapshot, snapshot.state.id_totals(&[])).await
+            {
+                tracing::debug!(%error, "failed to store the highest schema id; retrying");
+            }
+        }
     }
 
     async fn repair(&self, snapshot: Arc<Snapshot>) {

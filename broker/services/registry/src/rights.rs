@@ -86,6 +86,7 @@ impl Rights {
     /// Whether an ACL denies reading the subject, even through a reference.
     pub fn denies(&self, subject: &str) -> bool {
         self.verdicts(Operation::Describe, subject).contains(&Verdict::Denied)
+            || self.lacks_shadowed(Operation::Describe, subject).is_some_and(|name| self.denies(name))
     }
 
     pub fn require(&self, operation: Operation, subject: &str) -> Result<()> {

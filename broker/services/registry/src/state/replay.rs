@@ -24,6 +24,10 @@ pub struct State {
     spellings: Map<Key, Vec<Box<[u8]>>>,
     /// Of the last applied record that had one.
     last_seq: Option<i64>,
+    /// The offset of the record that has issued the latest id, if it may be a lost write of Redpanda.
+    doubtful_offset: Option<i64>,
+    /// By context and id: the versions that a record with another id has overwritten.
+    displaced: Map<(String, i32), Arc<Version>>,
     pub(super) version_count: usize,
     /// The subjects and versions whose last record would give an id another schema.
     pub(super) conflicts: Set<(String, i32)>,
@@ -64,6 +68,11 @@ impl State {
             Some(entry) => self.apply_entry(entry),
             None => tracing::warn!(offset = record.offset, "skipped a record of _schemas that cannot be read"),
         }
+    }
+
+    /// The version that has or had this id, unless it was deleted permanently.
+    pub fn owner_of(&self, context: &str, id: i32) -> Option<&Arc<Version>> {
+        self.holders(context, id).next().or_else(|| self.displaced.get(&(context.to_owned(), id)))
     }
 
     /// The records that store `entries`.
@@ -126,12 +135,30 @@ impl State {
     /// An id keeps its text. Confluent's registry skips a later record that would change it. Among Redpanda's, the
     /// earlier one is a lost write that the rule for `seq` has not recognized.
     fn add_version(&mut self, version: Version, seq: Option<i64>) {
-        let holders = self.holders(context_of(&version.subject), version.id);
-        let conflict = holders.take(2).find(|holder| holder.definition.text != version.definition.text).cloned();
+        let context = context_of(&version.subject);
 
+        let conflict = self
+            .holders(context, version.id)
+            .take(2)
+            .chain(self.owner_of(context, version.id))
+            .find(|holder| holder.definition.text != version.definition.text)
+            .cloned();
+
+        let doubtful_offset = seq.filter(|seq| *seq != version.offset).map(|_| version.offset);
         match conflict {
-            None => self.insert(version),
-            Some(holder) if seq.is_some() => {
+            None => {
+                if self.contexts.get(context).is_none_or(|it| it.max_id < version.id) {
+                    self.doubtful_offset = doubtful_offset;
+                }
+                if let Some(old) =
+                    self.version(&version.subject, version.number).filter(|it| it.id != version.id).cloned()
+                {
+                    self.displaced.insert_mut((context.to_owned(), old.id), old);
+                }
+                self.insert(version);
+            }
+            Some(holder) if seq.is_some() && self.doubtful_offset == Some(holder.offset) => {
+                self.doubtful_offset = doubtful_offset;
                 self.remove(&holder.subject, holder.number);
                 self.insert(version);
             }

@@ -5,6 +5,7 @@ use millrace_metadata::Image;
 use millrace_metadata::document::{ABSENT, REGISTRY_KEY_PREFIX};
 use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
 use millrace_metadata::limits::spans_rollback;
+use millrace_metadata::names::SCHEMAS;
 use serde::{Deserialize, Serialize};
 
 use super::follower::Snapshot;
@@ -74,6 +75,21 @@ pub async fn store(
     issued.totals =
         IdTotals { highest: totals.highest.max(issued.totals.highest), sum: totals.sum.max(issued.totals.sum) };
     cluster.alter(vec![put(&format!("{REGISTRY_KEY_PREFIX}{NAME}"), version, &issued)?]).await
+}
+
+/// Whether the log has ids that no append has stored: from before the upgrade, or from a migration. A link's copy gets
+/// its document after the promotion.
+pub fn is_outdated(image: &Image, snapshot: &Snapshot) -> bool {
+    let is_own = image.topic(SCHEMAS).is_some_and(|topic| !topic.is_read_only());
+    if !is_own || image.level(MILLRACE_VERSION) < CONFIRMED_POSITIONS || snapshot.leadership != Leadership::of(image) {
+        return false;
+    }
+
+    let found = snapshot.state.id_totals(&[]);
+    load::<IssuedIds>(image, REGISTRY_KEY_PREFIX, NAME).is_ok_and(|stored| {
+        let stored = stored.map(|(issued, _)| issued.totals).unwrap_or_default();
+        found.sum > stored.sum || found.highest > stored.highest
+    })
 }
 
 #[cfg(test)]
