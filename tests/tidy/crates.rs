@@ -51,7 +51,7 @@ pub const CRATES: &[(&str, &str)] = &[
     ("broker/services/admin", "client metadata security wire"),
     ("broker/services/schema-formats", "metadata records schema"),
     ("broker/services/registry", "admin client formats frontend http http-client metadata records security tasks"),
-    ("broker/services/console", "admin client formats http metadata registry security"),
+    ("broker/services/console", "admin client formats frontend http metadata registry security"),
     ("broker/services/aws/model", "metadata"),
     ("broker/services/aws/client", "aws-model http-client security"),
     ("broker/services/aws/protocol", "aws-model frontend http metadata security"),

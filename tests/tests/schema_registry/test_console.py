@@ -98,3 +98,21 @@ def load_of_records_that_expand():
         assert all('{"i":[{"n":1}' in listing.result()[1] for listing in listings)
         assert "bytes as JSON" in page("records?name=nulls")[1]
         assert "Searched" in page("records?name=nulls&q=absent&start=oldest")[1]
+
+
+def load_of_values_that_are_costly_to_check():
+    chain = {f"d{n}": {"type": "object", "allOf": [{"$ref": f"#/definitions/d{n + 1}"}]} for n in range(1000)}
+    chain["d1000"] = {"properties": {"c": {"$ref": "#/definitions/d0"}}}
+    branch = {"type": "object", "properties": {"c": {"$ref": "#"}}}
+    schemas = {
+        "chain": ({"$ref": "#/definitions/d0", "definitions": chain}, "JSON"),
+        "tree": ({"anyOf": [branch, {**branch, "title": "other"}]}, "JSON"),
+        "union": (record("A", field("c", ["A", record("B", field("c", ["A", "B"]))])), "AVRO"),
+    }
+
+    with Watchdog():
+        for name, (schema, kind) in schemas.items():
+            create_topic(name)
+            register(f"{name}-value", schema, kind)
+            status, text = page("produce", {"name": name, "value": '{"c":' * 90 + "1" + "}" * 90, "encoding": "auto"})
+            assert status == 400 and f"does not fit {name}-value" in text, text

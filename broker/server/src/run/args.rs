@@ -55,4 +55,8 @@ pub struct Args {
     /// Evaluate a delivery stream's jq query for the parent process
     #[arg(long, hide = true)]
     pub query_worker: bool,
+
+    /// Encode a record of the console for the parent process
+    #[arg(long, hide = true)]
+    pub encoding_worker: bool,
 }

@@ -133,6 +133,11 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
             .map(|()| Exit::Stopped)
             .map_err(|error| StartError::part("query", error));
     }
+    if args.encoding_worker {
+        return millrace_console::run_encoding_worker()
+            .map(|()| Exit::Stopped)
+            .map_err(|error| StartError::part("encoding", error));
+    }
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }

@@ -6,6 +6,7 @@ mod access;
 mod compat;
 mod console;
 mod context;
+mod encoding;
 mod export;
 mod files;
 mod form;
@@ -29,6 +30,7 @@ mod user_client;
 mod visible;
 
 pub use console::Console;
+pub use encoding::run_encoding_worker;
 pub use host::{
     Authentication, Clip, ClipError, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges,
     Shard, VideoStream,

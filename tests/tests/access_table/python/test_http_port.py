@@ -201,6 +201,10 @@ def schema_rows(console):
     console.row("POST", "register-schema", name=subject, schema=schema, check="on")
     console.listing_row("schemas")
     assert VALUE in console.row("GET", "schema", name=subject)
+    console.row("POST", "set-compatibility", name=subject, level="FULL")
+    console.row("POST", "produce", name=TOPIC, value=VALUE, encoding="auto")
+    console.row("POST", "register-schema", name=f"{PRIVATE}-deleted", schema=schema)
+    console.row("POST", "delete-subject", name=f"{PRIVATE}-deleted")
 
 
 def served_routes():

@@ -47,7 +47,8 @@ pub async fn export(
     let written = timeout(MAX_TIME, write(Scan { limits: POSITIONS_ONLY, ..scan }, cursor, decodes, &mut file)).await;
     let is_complete = written.unwrap_or(Ok(false))? && is_whole;
     // The topic exists, so its name has only letters, digits, dots, dashes and underscores.
-    Ok(file.download(&format!("{topic}{}", if is_complete { "" } else { "-partial" })))
+    let form = if decodes { "-decoded" } else { "" };
+    Ok(file.download(&format!("{topic}{form}{}", if is_complete { "" } else { "-partial" })))
 }
 
 /// Returns whether the file has every record.

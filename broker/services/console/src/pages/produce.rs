@@ -12,6 +12,7 @@ use millrace_formats::{Part, parse_hex};
 use millrace_registry::Code;
 
 use crate::context::Cx;
+use crate::encoding::{self, Job};
 use crate::params::{Params, invalid};
 use crate::reply::Reply;
 
@@ -20,7 +21,7 @@ const MAX_JSON_BYTES: usize = 256 << 10;
 pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
     let mut record = record(cx.params)?;
-    if matches!(cx.params.get("encoding"), None | Some("auto")) {
+    if cx.params.get("encoding") == Some("auto") {
         encode(cx, topic, Part::Key, &mut record.key).await?;
         encode(cx, topic, Part::Value, &mut record.value).await?;
     }
@@ -50,15 +51,24 @@ async fn encode(cx: &Cx<'_>, topic: &str, part: Part, data: &mut Option<Bytes>) 
     let schema = match registry.version(&subject, None).await {
         Ok(schema) => schema,
         Err(error) if error.code == Code::SUBJECT_NOT_FOUND => return Ok(()),
+        Err(error) if error.code == Code::DENIED => return Err(error.into()),
         Err(error) => return Err(Error::failed(format!("The subject {subject} is unavailable: {error}"), REMEDY)),
     };
 
-    // Parsed JSON takes many times the memory of the form.
     let _permit = cx.scans.acquire(&cx.holder.caller).await;
     if text.len() > MAX_JSON_BYTES {
         return Err(invalid(part.name(), format!("has more than {MAX_JSON_BYTES} bytes; use `millrace produce`")));
     }
-    let encoded = registry.encoder(&schema, None).await?.encode(text);
+
+    let job = Job {
+        id: schema.id.ok_or_else(|| Error::failed(format!("The registry returned no id for {subject}"), REMEDY))?,
+        source: registry.source(&schema).await?,
+        message: cx.params.get("message").filter(|_| part == Part::Value).map(str::to_owned),
+        json: String::from_utf8_lossy(text).into_owned(),
+    };
+    let encoded = encoding::encode(&job)
+        .await
+        .map_err(|error| Error::failed(format!("The encoding process failed: {error}"), REMEDY))?;
     *text = encoded
         .map_err(|why| Error::usage(format!("The {} does not fit {subject}: {why}", part.name()), REMEDY))?
         .into();

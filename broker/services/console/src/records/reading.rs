@@ -59,14 +59,14 @@ impl<'a> Reading<'a> {
         Some(Shown { problem, ..shown })
     }
 
-    /// For an export. What has no other text than its bytes, or cannot be decoded, stays as it is stored.
+    /// For an export. What has no other text than its bytes, is ambiguous or cannot be decoded, stays as it is stored.
     pub fn as_shown(&self, record: &Record) -> Record {
         let mut shown = record.clone();
         for (part, data) in [(Part::Key, &mut shown.key), (Part::Value, &mut shown.value)] {
             if let Some(field) = Field::of(self.topic, record, part)
                 && let Ok(decoded) = self.decoder.decode(field, self.format(part))
                 && !matches!(decoded.format, Format::Text | Format::Hex)
-                && (decoded.problem.is_none() || decoded.format == Format::Schema)
+                && decoded.problem.is_none()
             {
                 *data = Some(escape_in_json(&decoded.text).into());
             }

@@ -1,24 +1,20 @@
 //! Runs jq queries in worker processes, so that no record can exhaust the broker's memory or keep its CPU.
 
 use std::io;
-use std::os::unix::process::ExitStatusExt;
-use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use millrace_delivery::failure::Failure;
-use rustix::process::Signal;
+use millrace_frontend::child::{exceeded_limit, spawn};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, BufWriter};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::Semaphore;
 
-use super::query_worker::{CPU_SECONDS, Job, MEMORY_BYTES, QueryResult};
+use super::query_worker::{Job, QueryResult};
 use crate::prefix::{KeySource, Prefix};
 
 const MAX_PROCESSES: usize = 2;
 /// After this long, a delivery gives its process to the next one in the queue.
 const TURN: Duration = Duration::from_secs(1);
-/// This binary, even if an upgrade has replaced its file.
-const PROGRAM: &str = "/proc/self/exe";
 
 pub struct QueryPool(Semaphore);
 
@@ -47,12 +43,7 @@ impl QueryPool {
 
 /// The results of at least the first record.
 async fn take_turn(job: &[u8], records: &[&[u8]]) -> io::Result<Vec<QueryResult>> {
-    let mut command = Command::new(PROGRAM);
-    command.arg0("millrace-broker").arg("--query-worker").kill_on_drop(true);
-    command.env_clear().env("TZ", "UTC");
-    command.envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
-
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+    let mut child = spawn("--query-worker")?;
     let stdin = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
     let stdout = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
 
@@ -95,17 +86,8 @@ async fn read_results(child: &mut Child, stdout: ChildStdout, count: usize) -> i
         }
     }
 
-    results.push(Err(exceeded_limit(child.wait().await?)?));
+    let limit = exceeded_limit(child.wait().await?)?;
+    results
+        .push(Err(format!("the query needs more than {limit} for this record; simplify it, or send smaller records")));
     Ok(results)
-}
-
-/// Fails if the record was not the cause, as when an operator has killed the process.
-fn exceeded_limit(status: ExitStatus) -> io::Result<String> {
-    let limit = match status.signal().and_then(Signal::from_named_raw) {
-        Some(Signal::XCPU) => format!("{CPU_SECONDS} s of CPU time"),
-        // A failed allocation aborts.
-        Some(Signal::ABORT | Signal::SEGV) => format!("{} MiB of memory", MEMORY_BYTES >> 20),
-        _ => return Err(io::Error::other(status.to_string())),
-    };
-    Ok(format!("the query needs more than {limit} for this record; simplify it, or send smaller records"))
 }

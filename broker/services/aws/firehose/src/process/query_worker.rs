@@ -5,15 +5,11 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use rustix::time::{ClockId, clock_gettime};
+use millrace_frontend::child::Limits;
 use serde::{Deserialize, Serialize};
 
 use super::jq::{Keys, Query};
 
-pub const MEMORY_BYTES: u64 = 192 << 20;
-/// For each record. The kernel counts whole seconds, so a record may get one more.
-pub const CPU_SECONDS: u64 = 2;
 /// A longer value cannot be part of an S3 key, even after it is cut to this length.
 const MAX_TEXT_BYTES: usize = 1100;
 const INPUT_BUFFER_BYTES: usize = 64 << 10;
@@ -30,11 +26,7 @@ pub type QueryResult = Result<Keys, String>;
 
 /// Runs until the input ends.
 pub fn run_query_worker() -> io::Result<()> {
-    // If the machine runs out of memory, the kernel should end this process and not the broker.
-    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
-    set_limit(Resource::Core, 0)?;
-    set_limit(Resource::Data, MEMORY_BYTES)?;
-
+    let mut limits = Limits::apply()?;
     let mut input = BufReader::with_capacity(INPUT_BUFFER_BYTES, io::stdin());
     let mut output = io::stdout().lock();
     let mut frame = Vec::new();
@@ -45,26 +37,15 @@ pub fn run_query_worker() -> io::Result<()> {
     // This line tells a failure to start from the first record's.
     writeln!(output)?;
 
-    let mut cpu_limit = 0;
     while !input.fill_buf()?.is_empty() {
         read_frame(&mut input, &mut frame)?;
 
-        let needed = clock_gettime(ClockId::ProcessCPUTime).tv_sec.unsigned_abs() + 1 + CPU_SECONDS;
-        if needed > cpu_limit {
-            cpu_limit = needed;
-            set_limit(Resource::Cpu, cpu_limit)?;
-        }
-
+        limits.begin_record()?;
         serde_json::to_writer(&mut output, &shortened(query.keys(&frame), &job.names))?;
         writeln!(output)?;
         output.flush()?;
     }
     Ok(())
-}
-
-fn set_limit(resource: Resource, limit: u64) -> io::Result<()> {
-    let maximum = getrlimit(resource).maximum;
-    Ok(setrlimit(resource, Rlimit { current: Some(limit.min(maximum.unwrap_or(u64::MAX))), maximum })?)
 }
 
 fn read_frame(input: &mut impl BufRead, frame: &mut Vec<u8>) -> io::Result<()> {
