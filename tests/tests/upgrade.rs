@@ -12,6 +12,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, millrace_binary};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
+use crate::aws::fixture::Aws;
 use crate::command::conventions::Cli;
 use crate::transactions;
 use crate::write_once::store_format;
@@ -92,6 +93,25 @@ mod full {
         let levels = cluster.connect(1)?.levels()?;
         assert!(levels.supported.keys().all(|feature| levels.now(feature) == levels.highest(feature)), "{levels:?}");
         Ok(())
+    }
+
+    #[test]
+    fn positions_from_before_their_epochs_survive_an_unclean_election() -> anyhow::Result<()> {
+        let mut aws = Aws::start(3, |plan, dir| {
+            let plan =
+                plan.set("aws.s3.directory", &dir.join("buckets").to_string_lossy()).set("aws.replication.factor", "2");
+            Ok(plan.set("aws.lambda.endpoint", "http://127.0.0.1:4000").binary(&previous()?))
+        })?;
+
+        for id in 1..=3 {
+            aws.cluster.spec_mut(id)?.binary = None;
+            aws.cluster.restart(id)?;
+            aws.cluster.wait_formed(TIMEOUT)?;
+        }
+        aws.cluster.wait_controller_reachable(TIMEOUT)?;
+        assert_eq!(aws.cluster.connect(1)?.update_feature(FEATURE, 21)?.0, 0);
+
+        aws.python("test_positions", "upgrade_")
     }
 
     #[test]

@@ -215,3 +215,14 @@ def too_few_brokers_create_no_stream():
     with fails("InternalFailureException", "3"):
         firehose.create("early")
     assert output("topic", "list", "-o", "name").split() == []
+
+
+def rights_include_a_reserve_for_users_with_few_mappings():
+    large = {"Enabled": False, "Tags": {f"{number:0128}": "v" * 256 for number in range(50)}}
+    large["FilterCriteria"] = {"Filters": [{"Pattern": f'{{"key": ["{number:04000}"]}}'} for number in range(5)]}
+    admin = user("admin")
+    with fails("InvalidParameterValueException", "delete some"):
+        for number in range(300):
+            create("open", admin, FunctionName=f"large{number}", **topic_source("open"), **large)
+
+    create("open", user("writer"), **topic_source("open"), **large)

@@ -46,6 +46,8 @@ def test_an_emulator_reports_a_failure_in_the_body_alone():
     bodies = [
         rb'{"errorType":"SyntaxError","errorMessage":"Unexpected token \ud83d"}',
         b'{"errorType":"Error","trace":[]}',
+        b'{"errorMessage":"x","trace":["a"]}',
+        b'{"errorType":"Error","errorMessage":null,"requestId":"1"}',
         b'{"took":NaN,"errorType":"Error","errorMessage":"late"}',
         b'{"errorType":"Error","errorMessage":{"code":1e400}}',
         b'{"errorType":"Error","errorMessage":"\xff',
@@ -61,7 +63,13 @@ def test_an_emulator_reports_a_failure_in_the_body_alone():
 
 
 def test_a_result_may_mention_errors():
-    for index, body in enumerate([b'{"mean":NaN,"rows":[{"errorType":"x"}]}', b'{"errorType":"none","processed":1}']):
+    for index, body in enumerate(
+        [
+            b'{"mean":NaN,"rows":[{"errorType":"x"}]}',
+            b'{"errorType":"none","processed":1}',
+            b'{"mean":NaN,"errorMessage":null}',
+        ]
+    ):
         name = f"mentioned-{index}"
         routes[f"/2015-03-31/functions/{name}/invocations"] = lambda _, body=body: (200, body)
         stream(name, "a")

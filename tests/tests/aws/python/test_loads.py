@@ -340,6 +340,9 @@ def large_delivery_streams():
         settle("existing", 1)
         assert_served()
         assert oversized[0] == 0 and {code for _, code in others} == {"LimitExceededException"}
+        aws("alice", "firehose").create_delivery_stream(
+            DeliveryStreamName="of-alice", ExtendedS3DestinationConfiguration=s3("of-alice")
+        )
 
         firehose.delete_delivery_stream(DeliveryStreamName="large-600-0")
         assert_delivered()

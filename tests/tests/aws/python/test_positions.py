@@ -134,6 +134,37 @@ def election_loses_only_the_truncated_records():
     wait_for("the new documents", lambda: set(documents.values()) == {*LOST[:20], *NEW})
 
 
+def upgrade_during_an_invocation_and_an_open_buffer():
+    def handler(_):
+        is_running.set()
+        may_return.wait(120)
+
+    def write():
+        numbers.extend(put("u", *LOST))
+        assert is_running.wait(60)
+        wait_for("the objects", lambda: len(archived("prompt")) == len(LOST))
+        output("cluster", "upgrade", "--yes")
+        kinesis.increase_stream_retention_period(StreamName="u", RetentionPeriodHours=48)
+
+    numbers = []
+    is_running, may_return = threading.Event(), threading.Event()
+    stream("u")
+    function = Function("u", handler)
+    create("u")
+    firehose.create("prompt", firehose.stream_source("u"), **LINES)
+    firehose.create("later", firehose.stream_source("u"), BufferingHints={"IntervalInSeconds": 40}, **LINES)
+
+    lose(["u"], write)
+    assert int(put("u", *NEW)[0]) > int(numbers[-1])
+    may_return.set()
+
+    assert data(after("u", numbers[-1])) == NEW
+    wait_for("the new records", lambda: set(function.data()) >= set(NEW))
+    for bucket in ("prompt", "later"):
+        wait_for("the new objects", lambda bucket=bucket: archived(bucket) >= set(NEW))
+        assert len(firehose.lines(firehose.objects(bucket))) == len(archived(bucket))
+
+
 def stop_hands_over_after_the_running_invocation():
     def handler(event):
         if batch_of(event) == ["3"] and not is_running.is_set():
@@ -187,6 +218,17 @@ def test_expired_records_stay_expired():
     awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
     disabled.receives("new")
     wait_for("the report", lambda: "Source.RecordsExpired" in result(uuid))
+
+
+def test_a_purge_by_a_kafka_client_is_final():
+    stream("purged")
+    for _ in range(4):
+        put("purged", "gone")
+        output("topic", "alter", "purged", "-c", "retention.ms=1", "--yes")
+        wait_for("the expiry", lambda: data(iterator("purged")) == [])
+
+        output("topic", "alter", "purged", "-c", "retention.ms=86400000", "--yes")
+        assert data(iterator("purged")) == []
 
 
 def test_every_shard_of_a_large_idle_stream_is_watched():

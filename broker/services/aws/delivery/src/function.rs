@@ -23,6 +23,7 @@ pub const MAX_PAYLOAD_BYTES: usize = 6 * 1024 * 1024;
 const PLACEHOLDER_ACCOUNT: &str = "000000000000";
 const RESPONSE_TOO_LARGE: &str = "Lambda.ResponseTooLarge";
 const EMULATOR_TIMEOUT_MESSAGE: &[u8] = b"Task timed out after ";
+const ERROR_MEMBERS: [&str; 6] = ["errorType", "errorMessage", "trace", "stackTrace", "requestId", "cause"];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Function {
@@ -205,5 +206,6 @@ fn has_error_body(response: &Response) -> bool {
 
     let [kind, message, trace, stack] =
         ["errorType", "errorMessage", "trace", "stackTrace"].map(|name| matches!(members.get(name), Some(Some(_))));
-    (kind && (message || trace || stack || members.len() == 1)) || (message && stack)
+    let is_only_error = members.keys().all(|name| ERROR_MEMBERS.contains(&name.as_str()));
+    (kind && (message || is_only_error)) || ((kind || message) && (trace || stack))
 }

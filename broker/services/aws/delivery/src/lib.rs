@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod allow_list;
+pub mod allowance;
 pub mod buckets;
 mod compat;
 pub mod failure;

@@ -96,6 +96,9 @@ pub struct DeliveryStream {
     /// From `millrace.version` 13 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<DeliveryStreamEncryptionConfigurationInput>,
+    /// From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 impl DeliveryStream {

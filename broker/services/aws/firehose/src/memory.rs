@@ -68,13 +68,13 @@ impl Memory {
     }
 
     /// Reserves `bytes`, or the pool's limit if that is smaller. A long wait is logged.
-    pub async fn reserve(&self, delivery_stream: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
+    pub async fn reserve(&self, stream: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
         let mut reservation = pin!(self.acquire(pool, bytes));
         if let Ok(reservation) = timeout(LONG_WAIT, &mut reservation).await {
             return reservation;
         }
 
-        tracing::warn!(delivery_stream, bytes, "a delivery waits for memory; raise aws.firehose.memory.bytes");
+        tracing::warn!(stream, bytes, "a delivery waits for memory; raise aws.firehose.memory.bytes");
         reservation.await
     }
 

@@ -160,14 +160,15 @@ impl Stream {
         SequenceNumber::parse(text).filter(|number| number.shares_shard_with(own))
     }
 
-    /// Older records have expired. A longer `retention_ms` of the topic applies only once the horizon is stored.
+    /// Older records have expired. A new `retention_ms` of the topic applies once the history has it, so that the horizon
+    /// never moves back.
     pub fn horizon_at(&self, now_ms: i64, retention_ms: Option<i64>) -> i64 {
         let history = self.history.as_ref();
-        let shortest = retention_ms.into_iter().chain(history.and_then(|history| history.retention_ms)).min();
+        let retention_ms = history.map_or(retention_ms, |history| history.retention_ms);
         // A horizon in the future comes from a wrong clock.
         let stored = history.map(|history| history.expired_ms).filter(|expired_ms| *expired_ms <= now_ms);
 
-        shortest.map_or(0, |retention| now_ms.saturating_sub(retention)).max(stored.unwrap_or(0))
+        retention_ms.map_or(0, |retention| now_ms.saturating_sub(retention)).max(stored.unwrap_or(0))
     }
 
     /// The topic's partitions. A pending shard's partition is already open for Kafka producers.

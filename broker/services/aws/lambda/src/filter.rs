@@ -79,11 +79,22 @@ impl Pattern {
             Value::Object(_) => Ok(Rule::Nested(name.clone(), Pattern::of(value, depth + 1)?)),
             _ => Err(invalid(format!("{name} must be an object or a list"))),
         };
-        members
-            .iter()
-            .map(|member| rule(member).map(|rule| rule.split_at_dots(depth)))
-            .collect::<Result<_, _>>()
-            .map(Pattern)
+
+        let mut merged = Pattern(Vec::new());
+        for member in members {
+            merged.add(rule(member)?.split_at_dots(depth));
+        }
+        Ok(merged)
+    }
+
+    /// Joins `a.b` and `a.c`, so that one element of the list `a` must pass both.
+    fn add(&mut self, rule: Rule) {
+        let Rule::Nested(name, inner) = rule else { return self.0.push(rule) };
+
+        match self.0.iter_mut().find(|it| matches!(it, Rule::Nested(other, _) if *other == name)) {
+            Some(Rule::Nested(_, sibling)) => inner.0.into_iter().for_each(|rule| sibling.add(rule)),
+            _ => self.0.push(Rule::Nested(name, inner)),
+        }
     }
 
     /// Refuses a comparison that no text or number passes. Stored patterns of earlier releases may have one.
@@ -113,17 +124,10 @@ impl Pattern {
     }
 
     fn matches_in(&self, scopes: &[Scope<'_>], is_skipped: &dyn Fn(&str, Expectation) -> bool) -> bool {
-        self.0.iter().all(|rule| match rule {
-            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.matches_in(scopes, is_skipped)),
-            Rule::Nested(name, pattern) => is_skipped(name, Expectation::Object) || pattern.matches_below(scopes, name),
-            Rule::Leaf(name, tests) => {
-                let members: Vec<&Value> = scopes.iter().filter_map(|scope| scope.get(name)).collect();
-                is_skipped(name, Expectation::Text) || tests.iter().any(|test| test.passes(&members))
-            }
-        })
+        self.0.iter().all(|rule| rule.matches_in(scopes, is_skipped))
     }
 
-    /// In a list, one element must pass all rules.
+    /// One element of a list must pass all rules that the members outside it do not.
     fn matches_below(&self, scopes: &[Scope<'_>], name: &str) -> bool {
         let members = scopes.iter().filter_map(|scope| scope.get(name));
         let dotted = scopes.iter().filter_map(|scope| scope.below(name));
@@ -131,12 +135,31 @@ impl Pattern {
 
         let mut lists = members.filter(|it| it.is_array() && any_element(it, &|_| true)).peekable();
         let has_other_members = !inner.is_empty() || lists.peek().is_none();
-        (has_other_members && self.matches_in(&inner, &|_, _| false))
-            || lists.any(|list| any_element(list, &|element| self.matches(element, &|_, _| false)))
+        let open: Vec<&Rule> =
+            self.0.iter().filter(|rule| !(has_other_members && rule.matches_in(&inner, &|_, _| false))).collect();
+
+        open.is_empty()
+            || lists.any(|list| {
+                any_element(list, &|element| {
+                    let scope = Scope::of(element);
+                    open.iter().all(|rule| rule.matches_in(scope.as_slice(), &|_, _| false))
+                })
+            })
     }
 }
 
 impl Rule {
+    fn matches_in(&self, scopes: &[Scope<'_>], is_skipped: &dyn Fn(&str, Expectation) -> bool) -> bool {
+        match self {
+            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.matches_in(scopes, is_skipped)),
+            Rule::Nested(name, pattern) => is_skipped(name, Expectation::Object) || pattern.matches_below(scopes, name),
+            Rule::Leaf(name, tests) => {
+                let members: Vec<&Value> = scopes.iter().filter_map(|scope| scope.get(name)).collect();
+                is_skipped(name, Expectation::Text) || tests.iter().any(|test| test.passes(&members))
+            }
+        }
+    }
+
     fn split_at_dots(mut self, depth: usize) -> Rule {
         if let Rule::Nested(name, _) | Rule::Leaf(name, _) = &mut self
             && let Some((outer, inner)) = name.split_once('.').filter(|_| depth < MAX_DEPTH)
@@ -322,6 +345,16 @@ fn matches_wildcard(parts: &[String], text: &str) -> bool {
     between
         .and_then(|rest| middle.iter().try_fold(rest, |rest, part| Some(rest.split_once(part.as_str())?.1)))
         .is_some()
+}
+
+#[test]
+fn both_spellings_of_siblings_agree() {
+    for text in [r#"{"a": {"b": [1], "c": [2]}}"#, r#"{"a.b": [1], "a.c": [2]}"#] {
+        let matches = |event| Pattern::parse(text).unwrap().matches(&event, &|_, _| false);
+
+        assert!(matches(serde_json::json!({"a": [{"b": 1}], "a.c": 2})), "{text}");
+        assert!(!matches(serde_json::json!({"a": [{"b": 1}, {"c": 2}]})), "{text}");
+    }
 }
 
 #[cfg(test)]

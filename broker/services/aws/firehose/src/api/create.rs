@@ -5,6 +5,7 @@ use std::sync::Arc;
 use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::firehose::{CreateDeliveryStreamInput, CreateDeliveryStreamOutput, DeliveryStreamType, Tag};
+use millrace_delivery::allowance;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::put;
 use millrace_kinesis::Shards;
@@ -43,6 +44,7 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
         id,
         tags: initial_tags(&call, name, request.tags.unwrap_or_default())?,
         encryption: request.delivery_stream_encryption_configuration_input,
+        creator: allowance::creator(&firehose.cluster.image(), &call),
     };
     if let Some(key) = &stream.encryption {
         check_key(&firehose, &stream.source.kind, key)?;

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::key_order::{KeyOrder, Ordered};
-use millrace_delivery::positions::truncated;
+use millrace_delivery::positions::{Epochs, truncated};
 use millrace_delivery::topic::{Topic, expired};
 use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::ShardId;
 
 use super::buffering::{Cutter, Limits};
 use super::source::{read_from, source_of, unpack};
+use super::upgrade::adopt_ranges;
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
 use crate::record::{Record, now_ms};
@@ -149,6 +150,14 @@ impl Scanner {
             self.queue.extend(std::mem::take(&mut self.waiting).difference(&queued));
         }
         Ok(())
+    }
+
+    /// See [`super::upgrade`].
+    pub fn adopt_epochs(&mut self, source: &Epochs) {
+        adopt_ranges(source, self.cutter.full.iter_mut().chain([&mut self.cutter.open]));
+        for (partition, position) in &mut self.positions {
+            source.fill(*partition, &mut position.epoch);
+        }
     }
 
     fn scanned_to(&self, partition: i32) -> i64 {

@@ -17,6 +17,7 @@ use millrace_records::{BatchBuilder, HEADER_LEN};
 use millrace_security::Operation;
 
 use super::names::{self, StreamRef, stop_dry_run};
+use crate::history;
 use crate::reader::hash_key;
 use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
@@ -170,6 +171,9 @@ async fn append_remaining(
             batch.append(now, Some(entry.partition_key.as_bytes()), Some(&entry.data.0));
         }
         let route = view.route(partition);
+        if history::is_awaited(view, &route) {
+            return (Err(ClusterError::Retriable("the stream is being upgraded".to_owned())), shard, indexes, bytes);
+        }
         (route.append(batch.finish()).await.map(|offset| route.position(offset)), shard, indexes, bytes)
     });
 

@@ -11,11 +11,12 @@ use millrace_aws_model::lambda::{
 };
 use millrace_client::admin::offsets::EARLIEST;
 use millrace_client::position::Position;
+use millrace_delivery::allowance;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{ClusterError, put};
 use millrace_kinesis::Shards;
 use millrace_metadata::document::ABSENT;
-use millrace_metadata::features::{self, CONFIRMED_POSITIONS, MILLRACE_VERSION, STREAM_CONSUMERS};
+use millrace_metadata::features::{self, STREAM_CONSUMERS};
 use millrace_security::{Operation, ResourceKind};
 
 use super::describe::describe;
@@ -48,7 +49,7 @@ pub async fn create(lambda: Arc<Lambda>, mut call: Call) -> Result<Response, Err
     source.authorize(&call)?;
     let topic = Topic { cluster: lambda.cluster.clone(), id: source.find(&image)?.id };
     mapping.topic = topic.id.to_string();
-    mapping.creator = (image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS).then(|| call.holder().caller.to_string());
+    mapping.creator = allowance::creator(&image, &call);
     check(&lambda, &call, &image, &mapping)?;
 
     let mut progress = Progress::default();
@@ -136,7 +137,7 @@ async fn start_positions(topic: &Topic, mapping: &Mapping) -> Result<BTreeMap<i3
 
     let image = topic.cluster.image();
     let stream = mapping.source(&image).filter(|_| mapping.kafka_topic().is_none());
-    let horizon_ms = stream.and_then(|stream| Some(Shards::of(&image, stream)?.horizon_ms(&image, &stream.name)));
+    let horizon_ms = stream.and_then(|stream| Shards::of(&image, stream)?.expired_before_ms(&image, &stream.name));
     let time_ms = time_ms.map(|time_ms| time_ms.max(horizon_ms.unwrap_or(EARLIEST)));
 
     let mut positions = topic.start_positions(time_ms).await.map_err(translated)?;

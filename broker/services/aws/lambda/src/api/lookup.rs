@@ -2,6 +2,7 @@
 
 use millrace_aws::{Call, Error, check_name};
 use millrace_aws_model::Decode;
+use millrace_delivery::allowance::{Allowance, RESERVE_DIVISOR};
 use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
@@ -72,9 +73,12 @@ pub fn store(image: &Image, mapping: &Mapping, version: u64) -> Result<DocumentC
     let others = image.documents().under(MAPPINGS).filter(|document| *document.key != *key);
     let sizes: Vec<usize> = others.map(|document| document.value.len()).collect();
     let total = sizes.iter().sum::<usize>() + bytes;
-    let limit =
-        MAX_TOTAL_BYTES + if bytes <= old_bytes + SMALL_CHANGE_BYTES { MAX_MAPPINGS * SMALL_CHANGE_BYTES } else { 0 };
-    if (old_bytes == 0 && sizes.len() >= MAX_MAPPINGS) || (bytes > old_bytes && total > limit) {
+    let slack = MAX_MAPPINGS * SMALL_CHANGE_BYTES + MAX_TOTAL_BYTES / RESERVE_DIVISOR;
+    let limit = MAX_TOTAL_BYTES + if bytes <= old_bytes + SMALL_CHANGE_BYTES { slack } else { 0 };
+    let exceeds = (old_bytes == 0 && sizes.len() >= MAX_MAPPINGS) || (bytes > old_bytes && total > limit);
+
+    let allowance = Allowance { prefix: MAPPINGS, count: MAX_MAPPINGS, bytes: MAX_TOTAL_BYTES };
+    if exceeds && !allowance.has_reserve_for(image, &key, bytes, mapping.creator.as_deref()) {
         return Err(invalid(format!(
             "There can be {MAX_MAPPINGS} mappings, of {MAX_TOTAL_BYTES} bytes together; delete some."
         )));

@@ -9,6 +9,7 @@ use millrace_security::Operation;
 use super::lookup::{conflict, invalid, translated};
 use super::source::{Source, check_plain};
 use crate::documents::{MAPPINGS, Mapping};
+use crate::filter::Pattern;
 use crate::rules::{Destination, Rules};
 use crate::service::Lambda;
 
@@ -28,6 +29,7 @@ pub fn apply(
     request: UpdateEventSourceMappingRequest,
 ) -> Result<(), Error> {
     let settings = &mut mapping.configuration;
+    let changes_filters = request.filter_criteria.is_some() && request.filter_criteria != settings.filter_criteria;
     if let Some(given) = &request.function_name {
         // A client may send back the ARN that this cluster made of a name.
         let arn = Some(function_arn(call, given));
@@ -59,13 +61,21 @@ pub fn apply(
 
     settings.last_modified = Some(Timestamp::now());
     mapping.is_enabled = request.enabled.unwrap_or(mapping.is_enabled);
+
+    // A stored pattern of an earlier release stays valid. `check` reports one that does not parse.
+    if changes_filters {
+        let filters = mapping.configuration.filter_criteria.iter().flat_map(|it| it.filters.iter().flatten());
+        for pattern in filters.filter_map(|it| Pattern::parse(it.pattern.as_ref()?).ok()) {
+            pattern.check_satisfiable().map_err(invalid)?;
+        }
+    }
     Ok(())
 }
 
 /// Checks the mapping, and that the caller may read its source and write what it writes.
 pub fn check(lambda: &Lambda, call: &Call, image: &Image, mapping: &Mapping) -> Result<(), Error> {
     let rules = Rules::new(mapping.clone()).map_err(invalid)?;
-    rules.filters.iter().try_for_each(|pattern| pattern.check_satisfiable()).map_err(invalid)?;
+
     let source = Source::of(mapping)?;
     source.authorize(call)?;
     if let Some(group) = mapping.consumer_group() {

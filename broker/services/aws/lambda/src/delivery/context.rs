@@ -11,6 +11,7 @@ use millrace_client::position::Position;
 use millrace_delivery::failure::{Failure, LastError};
 use millrace_delivery::function::{InvokeError, Slot};
 use millrace_delivery::key_order::KeyOrder;
+use millrace_delivery::positions::Epochs;
 use millrace_delivery::tenure::Tenure;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{load, parse};
@@ -150,7 +151,20 @@ impl Context {
     /// Moves the checkpoint to a new leader epoch, whose log has what the reader has seen up to `kept`.
     pub fn set_epoch(&self, partition: i32, kept: Position) {
         let progress = &mut self.state.lock().progress;
-        progress.set_position(partition, Position { offset: kept.offset.min(progress.offset(partition)), ..kept });
+        let stored = progress.position(partition);
+        progress.set_position(
+            partition,
+            Position { offset: kept.offset.min(stored.offset), epoch: kept.epoch.or(stored.epoch) },
+        );
+    }
+
+    /// Changes only a checkpoint without an epoch.
+    pub fn adopt_epoch(&self, partition: i32, epochs: &Epochs) {
+        let progress = &mut self.state.lock().progress;
+        let mut position = progress.position(partition);
+
+        epochs.fill(partition, &mut position.epoch);
+        progress.set_position(partition, position);
     }
 
     pub fn set_checkpoint(&self, partition: i32, offset: i64) {
