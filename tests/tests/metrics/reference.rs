@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use millrace_tests::certs::Authority;
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, metrics, proc, program, repo_root};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_exchange, metrics, proc, program, repo_root};
 use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::kinesis::Kinesis;
 use millrace_tests::raw::{Conn, FetchPart};
@@ -50,7 +50,7 @@ fn busy() -> (Broker, u16) {
     let kinesis = Kinesis::new(aws).unwrap();
     kinesis.call("CreateStream", &json!({"StreamName": "s", "ShardCount": 1})).unwrap();
     kinesis.call("PutRecord", &json!({"StreamName": "s", "PartitionKey": "k", "Data": ""})).unwrap();
-    assert_eq!(http_get(registry, "/subjects", "*/*").unwrap().0, 200);
+    assert_eq!(http_exchange(([127, 0, 0, 1], registry).into(), "GET /subjects HTTP/1.1", "", "").unwrap().0, 200);
 
     conn.create_and_wait("tiered", 1, &[("remote.storage.enable", "true")]).unwrap();
     let restore = DescribeRestoreRequest { topics: vec!["tiered".to_owned()] };
