@@ -78,6 +78,19 @@ def test_a_subject_is_managed():
     assert '"city": "Oslo"' in page("records?name=orders")[1]
 
 
+def test_a_protobuf_message_is_used_or_refused():
+    create_topic("events")
+    form = {"name": "events", "value": '{"n": 7}', "encoding": "auto", "message": "B"}
+    assert page("produce", form)[0] == 400
+
+    register("events-value", 'syntax = "proto3"; message A {} message B { int32 n = 1; }', "PROTOBUF")
+    for change in ({"encoding": "text"}, {"message": "C"}, {"value": "", "tombstone": "on"}):
+        assert page("produce", form | change)[0] == 400, change
+
+    page("produce", form)
+    assert [it.value()[5:] for it in read("events")] == [b"\x02\x02\x08\x07"]
+
+
 def test_the_topics_of_services_cause_no_noise():
     client("kinesisvideo").create_stream(StreamName="door")
     assert "may not read" not in page("transactions")[1] + millrace("txn", "list", "--open").stderr

@@ -21,9 +21,14 @@ const MAX_JSON_BYTES: usize = 256 << 10;
 pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
     let mut record = record(cx.params)?;
+    let typed = record.value.clone();
     if cx.params.get("encoding") == Some("auto") {
         encode(cx, topic, Part::Key, &mut record.key).await?;
         encode(cx, topic, Part::Value, &mut record.value).await?;
+    }
+
+    if cx.params.get("message").is_some() && record.value == typed {
+        return Err(invalid("message", "must be empty unless the value is encoded with a Protobuf schema"));
     }
 
     let mut producer = Producer::new(&cx.client, topic, Acks::All, Compression::None).await?;
