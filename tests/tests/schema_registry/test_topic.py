@@ -1,10 +1,12 @@
 """The topic `_schemas`, as other registries write it and as compaction leaves it."""
 
 import json
+import urllib.error
+import urllib.request
 
 from confluent_kafka import Producer
 from test_registry_support import ADMIN, KAFKA, code, create_topic, ok, produce, read, record, register, request
-from test_support import control, metric, millrace, wait_for
+from test_support import METRICS, control, metric, millrace, wait_for
 
 
 def entry(key, value):
@@ -19,9 +21,17 @@ def schema(subject, version, number, key=None, **value):
     )
 
 
+def is_ready():
+    try:
+        return urllib.request.urlopen(METRICS[0].replace("/metrics", "/readyz")).status == 200
+    except urllib.error.HTTPError:
+        return False
+
+
 def restart():
     control("kill", 1)
     control("start", 1)
+    wait_for("the start", is_ready)
 
 
 def refuses(part, *arguments):
@@ -123,6 +133,7 @@ def without_a_registry_the_topic_is_ordinary():
     wait_for("the deletion", lambda: millrace("topic", "delete", "_schemas", "--yes").returncode == 0)
 
     create_topic("old", cleanup_policy="compact")
+    assert not any(produce("old", [schema("a", 1, 7, schema='"int"')]))
     removed = schema("b", 1, 8, deleted=False)
     assert not any(produce("old", [schema("a", 1, 7, deleted=False), removed, {**removed, "value": None}]))
 
@@ -135,8 +146,10 @@ def without_a_registry_the_topic_is_ordinary():
 def again_the_registry_has_the_migrated_records_and_issues_no_id_twice():
     restart()
     assert [(it["subject"], it["id"]) for it in ok("GET", "/schemas?deleted=true")] == [("a", 7)]
+    assert "R7" in ok("GET", "/schemas/ids/7")["schema"], "earlier releases served the later record"
 
     # Retention would delete what the registry writes.
     assert code("POST", "/subjects/c/versions", request(record("C"))) == 50001
     assert millrace("topic", "alter", "_schemas", "-c", "cleanup.policy=compact", "--yes").returncode == 0
+    wait_for("the marker", lambda: any(b"__FIXED_IDS" in it.key() for it in read("_schemas")))
     assert register("c", record("C")) == 51

@@ -105,13 +105,19 @@ impl Registry {
             {
                 tracing::debug!(%error, "failed to store the highest schema id; retrying");
             }
+
+            let unmarked =
+                self.follower.latest().filter(|it| it.state.version_count() > 0 && it.state.fix_ids().is_some());
+            if let Some(snapshot) = unmarked.filter(|_| issued_ids::are_protected(&image)) {
+                self.repair(snapshot).await;
+            }
         }
     }
 
     async fn repair(&self, snapshot: Arc<Snapshot>) {
         let written = self.writer.write(repair_of(snapshot), |later| Box::pin(async { Ok(repair_of(later)) })).await;
         if let Err(error) = written {
-            tracing::debug!(%error, "failed to overwrite a skipped record of _schemas");
+            tracing::debug!(%error, "failed to protect the ids of _schemas");
             sleep(REPAIR_BACKOFF).await;
         }
     }
@@ -200,12 +206,12 @@ impl Registry {
                     let change = decide(&request, &state.with_id_floor(issued_ids::floor(&image, &snapshot)?))?;
                     let id_totals =
                         Some(state.id_totals(&change.entries)).filter(|after| *after != state.id_totals(&[]));
-                    Ok(Decision {
-                        response: change.response,
-                        records: state.encode(&change.entries),
-                        id_totals,
-                        snapshot,
-                    })
+
+                    let mut records = state.encode(&change.entries);
+                    if !records.is_empty() && issued_ids::are_protected(&image) {
+                        records.extend(state.fix_ids());
+                    }
+                    Ok(Decision { response: change.response, records, id_totals, snapshot })
                 }
             }
         });
@@ -234,6 +240,7 @@ impl Registry {
 }
 
 fn repair_of(snapshot: Arc<Snapshot>) -> Decision {
-    let records = snapshot.state.encode(&snapshot.state.resolve_conflict());
+    let mut records = snapshot.state.encode(&snapshot.state.resolve_conflict());
+    records.extend(snapshot.state.fix_ids());
     Decision { snapshot, records, id_totals: None, response: Vec::new() }
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{Entry, Key};
+use super::records::{Entry, FIXED_IDS_KEY, Key, Record};
 use super::replay::State;
 use super::version::Version;
 use crate::model::subject::context_of;
@@ -41,6 +41,11 @@ impl State {
             }
         }
         totals
+    }
+
+    /// The record of [`FIXED_IDS_KEY`], unless the log has it.
+    pub(crate) fn fix_ids(&self) -> Option<Record> {
+        (!self.has_fixed_ids).then(|| (FIXED_IDS_KEY.to_vec(), Some(b"{}".to_vec())))
     }
 
     pub(crate) fn has_conflicts(&self) -> bool {

@@ -13,6 +13,10 @@ const TENANT: &str = "default";
 /// The subject of the `NOOP` key that holds a context's highest id. Other registries skip that key.
 const MAX_ID_SUBJECT: &str = "__MAX_ID";
 
+/// The records after this one cannot change an id's schema. Those before it keep the meaning that earlier releases gave
+/// them. From `millrace.version` 22 on.
+pub(super) const FIXED_IDS_KEY: &[u8] = br#"{"keytype":"NOOP","subject":"__FIXED_IDS","magic":0}"#;
+
 /// A key and a value, or a tombstone.
 pub type Record = (Vec<u8>, Option<Vec<u8>>);
 

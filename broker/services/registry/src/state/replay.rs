@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millrace_records::OwnedRecord;
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
-use super::records::{Entry, Key, Record};
+use super::records::{Entry, FIXED_IDS_KEY, Key, Record};
 use super::version::Version;
 use crate::model::subject::{self, context_of};
 use crate::model::{Config, Guid, Mode};
@@ -24,8 +24,8 @@ pub struct State {
     spellings: Map<Key, Vec<Box<[u8]>>>,
     /// Of the last applied record that had one.
     last_seq: Option<i64>,
-    /// The offset of the record that has issued the latest id, if it may be a lost write of Redpanda.
-    doubtful_offset: Option<i64>,
+    /// Whether [`FIXED_IDS_KEY`] has been applied.
+    pub(super) has_fixed_ids: bool,
     /// By context and id: the versions that a record with another id has overwritten.
     displaced: Map<(String, i32), Arc<Version>>,
     pub(super) version_count: usize,
@@ -48,6 +48,7 @@ impl State {
     /// Skips a record that it cannot read.
     pub fn apply(&mut self, record: &OwnedRecord) {
         let raw_key = record.key.as_deref().unwrap_or_default();
+        self.has_fixed_ids |= raw_key == FIXED_IDS_KEY;
         let Some((key, seq)) = Key::decode(raw_key) else { return };
         let value = record.value.as_deref().filter(|value| !value.is_empty());
         self.track_spelling(&key, raw_key, value.is_some());
@@ -63,7 +64,12 @@ impl State {
 
         match Entry::decode(key, value) {
             Some(Entry::Schema(version)) => {
-                self.add_version(Version { offset: record.offset, timestamp: record.timestamp, ..*version }, seq);
+                let version = Version { offset: record.offset, timestamp: record.timestamp, ..*version };
+                if self.has_fixed_ids {
+                    self.add_with_fixed_ids(version);
+                } else {
+                    self.add_version(version, seq);
+                }
             }
             Some(entry) => self.apply_entry(entry),
             None => tracing::warn!(offset = record.offset, "skipped a record of _schemas that cannot be read"),
@@ -135,6 +141,21 @@ impl State {
     /// An id keeps its text. Confluent's registry skips a later record that would change it. Among Redpanda's, the
     /// earlier one is a lost write that the rule for `seq` has not recognized.
     fn add_version(&mut self, version: Version, seq: Option<i64>) {
+        let conflict = self
+            .holders(context_of(&version.subject), version.id)
+            .find(|other| other.subject != version.subject || other.number != version.number);
+
+        if let Some(other) = conflict.filter(|other| other.definition.text != version.definition.text).cloned() {
+            if seq.is_none() {
+                return warn_of_conflict(&version);
+            }
+            self.remove(&other.subject, other.number);
+        }
+        self.insert(version);
+    }
+
+    /// Not even a record of the same version changes an id's text.
+    fn add_with_fixed_ids(&mut self, version: Version) {
         let context = context_of(&version.subject);
 
         let conflict = self
@@ -144,12 +165,8 @@ impl State {
             .find(|holder| holder.definition.text != version.definition.text)
             .cloned();
 
-        let doubtful_offset = seq.filter(|seq| *seq != version.offset).map(|_| version.offset);
         match conflict {
             None => {
-                if self.contexts.get(context).is_none_or(|it| it.max_id < version.id) {
-                    self.doubtful_offset = doubtful_offset;
-                }
                 if let Some(old) =
                     self.version(&version.subject, version.number).filter(|it| it.id != version.id).cloned()
                 {
@@ -157,21 +174,12 @@ impl State {
                 }
                 self.insert(version);
             }
-            Some(holder) if seq.is_some() && self.doubtful_offset == Some(holder.offset) => {
-                self.doubtful_offset = doubtful_offset;
-                self.remove(&holder.subject, holder.number);
-                self.insert(version);
-            }
             Some(holder) => {
                 // A registry may print the text anew when it deletes the version.
                 if version.is_deleted && holder.subject == version.subject && holder.number == version.number {
                     self.insert(holder.deleted());
                 }
-                tracing::warn!(
-                    offset = version.offset,
-                    id = version.id,
-                    "skipped a record of _schemas that gives an id another schema"
-                );
+                warn_of_conflict(&version);
                 self.conflicts.insert_mut((version.subject.to_string(), version.number));
             }
         }
@@ -234,6 +242,14 @@ impl State {
             update(context);
         }
     }
+}
+
+fn warn_of_conflict(version: &Version) {
+    tracing::warn!(
+        offset = version.offset,
+        id = version.id,
+        "skipped a record of _schemas that gives an id another schema"
+    );
 }
 
 fn referrer_keys(version: &Version) -> impl Iterator<Item = (String, i32, i64)> {

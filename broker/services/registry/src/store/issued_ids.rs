@@ -77,11 +77,15 @@ pub async fn store(
     cluster.alter(vec![put(&format!("{REGISTRY_KEY_PREFIX}{NAME}"), version, &issued)?]).await
 }
 
-/// Whether the log has ids that no append has stored: from before the upgrade, or from a migration. A link's copy gets
-/// its document after the promotion.
+/// A link's copy is protected after its promotion.
+pub fn are_protected(image: &Image) -> bool {
+    image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS
+        && image.topic(SCHEMAS).is_some_and(|topic| !topic.is_read_only())
+}
+
+/// Whether the log has ids that no append has stored: from before the upgrade, or from a migration.
 pub fn is_outdated(image: &Image, snapshot: &Snapshot) -> bool {
-    let is_own = image.topic(SCHEMAS).is_some_and(|topic| !topic.is_read_only());
-    if !is_own || image.level(MILLRACE_VERSION) < CONFIRMED_POSITIONS || snapshot.leadership != Leadership::of(image) {
+    if !are_protected(image) || snapshot.leadership != Leadership::of(image) {
         return false;
     }
 
