@@ -11,6 +11,7 @@ use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
 use crate::payload::{is_stored_as, records};
 use crate::plan::{is_compacted, is_copy};
+use crate::position::{Leader, Reader};
 use crate::promises::{KEEPS_WRITTEN, Promises};
 use crate::rpc::{Rec, Tp, is_idempotent};
 
@@ -55,6 +56,7 @@ pub struct History {
     /// An election has waited in vain for the complete replicas.
     pub had_incomplete_leader: bool,
     pub promises: Promises,
+    reader: Reader,
 }
 
 impl History {
@@ -85,6 +87,7 @@ pub struct Checker {
     pub acknowledged: u64,
     pub read: u64,
     pub elections: u64,
+    pub keeps_bare_offsets: bool,
 }
 
 impl Checker {
@@ -96,7 +99,15 @@ impl Checker {
     pub fn restored(image: &Arc<Image>, original: &Checker, stale_in_backup: BTreeMap<(NodeId, Tp), usize>) -> Checker {
         let lossy = |tp: &Tp| {
             let has_hidden_loss = original.histories[tp].has_hidden_loss;
-            (*tp, History { loss_allowed: true, has_hidden_loss, ..History::default() })
+            (
+                *tp,
+                History {
+                    loss_allowed: true,
+                    has_hidden_loss,
+                    reader: original.histories[tp].reader.clone(),
+                    ..History::default()
+                },
+            )
         };
         Checker {
             histories: original.histories.keys().map(lossy).collect(),
@@ -351,6 +362,10 @@ impl Checker {
         if high_watermark > shadow.recs.len() {
             let text = format!("high watermark {high_watermark}, {} records", shadow.recs.len());
             return at("the high watermark is in the log", text);
+        }
+        if leads && !is_compacted(partition.topic()) {
+            let leader = Leader { partition, records: &shadow.recs, is_loss_allowed: history.loss_allowed };
+            history.reader.follow(&leader, !self.keeps_bare_offsets).map_err(|it| it.on(node.id, partition))?;
         }
         if history.loss_allowed {
             return Ok(());

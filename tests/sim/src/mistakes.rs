@@ -10,6 +10,7 @@ use crate::plan::{
     CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Peer, Plan, Planned, REGISTRY_SEEDS,
     Relation, TIERED_SEEDS, TRANSACTIONAL_SEEDS, TieringMode,
 };
+use crate::position::SKIPS_NOTHING;
 use crate::promises::LEADS_DELETED;
 use crate::run::{run, run_plan};
 use crate::schema_ledger::UNIQUE;
@@ -213,6 +214,16 @@ fn a_stale_read_of_a_lease_table_is_detected() {
 #[test]
 fn an_unconditional_append_of_a_schema_is_detected() {
     assert_rules_break(REGISTRY_SEEDS, &[(Mutation::IgnoresAppendCondition, UNIQUE)]);
+}
+
+#[test]
+fn a_reissued_schema_id_is_detected() {
+    assert_rules_break(REGISTRY_SEEDS, &[(Mutation::ForgetsIssuedIds, UNIQUE)]);
+}
+
+#[test]
+fn a_position_without_an_epoch_is_detected() {
+    assert_rules_break(0, &[(Mutation::KeepsBareOffsets, SKIPS_NOTHING)]);
 }
 
 fn crash(at_ms: u64, node: i32, down_ms: u64) -> Planned {

@@ -66,6 +66,10 @@ pub enum Mutation {
     ReadsWithoutBarrier,
     /// A leader appends to `_schemas` although the log has grown since the writer read it.
     IgnoresAppendCondition,
+    /// The registry takes the next id from `_schemas` alone.
+    ForgetsIssuedIds,
+    /// A delivery's position has no leader epoch.
+    KeepsBareOffsets,
     /// A replica evicts up to its high watermark.
     EvictsBeforeUpload,
     /// A clone writes snapshots without the lease, like release 0.3.0.

@@ -8,7 +8,7 @@ use millrace_records::batch::set_condition;
 use millrace_registry::decide::{Deletion, delete_version, register};
 use millrace_registry::messages::SchemaRequest;
 use millrace_registry::model::subject::DEFAULT_CONTEXT;
-use millrace_registry::state::State;
+use millrace_registry::state::{IdTotals, State};
 use rand::Rng;
 
 use crate::invariants::Violation;
@@ -58,7 +58,13 @@ fn text(number: u64) -> String {
 
 impl Ledger {
     /// A change and its conditional batch. Deletions take the newest version, so compaction removes the highest id.
-    pub fn decide(&mut self, log: &Replayed, number: u64, now_ms: i64, rng: &mut impl Rng) -> (Change, BytesMut) {
+    pub fn decide(
+        &mut self,
+        log: &Replayed,
+        number: u64,
+        now_ms: i64,
+        rng: &mut impl Rng,
+    ) -> (Change, BytesMut, IdTotals) {
         let subject = SUBJECTS[rng.random_range(0..SUBJECTS.len())];
         let newest = log.state.versions(subject).next_back();
 
@@ -76,12 +82,12 @@ impl Ledger {
         };
 
         let mut builder = BatchBuilder::new();
-        for (key, value) in log.state.encode(&entries) {
+        for (key, value) in log.state.encode(&entries).into_iter().chain(log.state.fix_ids()) {
             builder.append(now_ms, Some(&key), value.as_deref());
         }
         let mut batch = builder.finish();
         set_condition(&mut batch, log.end, log.leader_epoch);
-        (change, batch)
+        (change, batch, log.state.id_totals(&entries))
     }
 
     pub fn acknowledged(&mut self, change: Change, offset: i64) -> Result<(), Violation> {

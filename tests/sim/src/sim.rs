@@ -22,6 +22,7 @@ mod ownership;
 mod participant;
 mod payload;
 mod plan;
+mod position;
 mod promises;
 mod regressions;
 mod restored;

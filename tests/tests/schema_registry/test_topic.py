@@ -110,16 +110,32 @@ def test_a_second_migration_changes_no_id():
     before = ok("GET", "/schemas")
     produce("_schemas", [schema(*it, schema=other) for it in [("later", 1, 42), ("confluent", 1, 30), ("x", 1, 10)]])
     produce("_schemas", [schema("y", 1, 42, key={"seq": 9000, "node": 1}, schema=other)])
+    produce("_schemas", [schema("confluent", 1, 33, schema=other)])
     wait_for("the compaction", is_compacted)
     restart()
 
     assert [(it["id"], it["schema"]) for it in ok("GET", "/schemas")] == [(it["id"], it["schema"]) for it in before]
 
 
-def test_an_overwritten_version_does_not_free_its_id():
-    produce("_schemas", [schema("z", 1, 5), schema("z", 1, 6), schema("w", 1, 5, schema='"int"')])
-    assert "w" not in ok("GET", "/subjects")
-    assert code("GET", "/schemas/ids/5") == 40403
+def test_a_client_cannot_overwrite_a_version():
+    def is_compacted():
+        produce("_schemas", [entry({"keytype": "NOOP", "magic": 0}, None)], **{"linger.ms": 0})
+        return not any(b"Other" in (it.value() or b"") for it in read("_schemas"))
+
+    reference = {"name": "Other", "subject": "later", "version": 1}
+    overwrites = [
+        schema("z", 1, 6, schema=json.dumps(record("Other"))),
+        {**schema("z", 2, 2), "value": "Other"},
+        schema("z", 3, 3, references=[reference]),
+    ]
+    produce("_schemas", [schema("z", number, number) for number in (1, 2, 3)])
+    before = ok("GET", "/schemas?subjectPrefix=z")
+
+    produce("_schemas", overwrites)
+    wait_for("the compaction", is_compacted)
+    restart()
+    assert [it["guid"] for it in ok("GET", "/schemas?subjectPrefix=z")] == [it["guid"] for it in before]
+    assert len(before) == 3
 
 
 def test_a_migrated_id_reaches_the_metadata():

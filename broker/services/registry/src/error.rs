@@ -81,7 +81,7 @@ impl RegistryError {
         RegistryError::new(Code::NOT_PERMITTED, message)
     }
 
-    pub(crate) fn invalid_schema(why: impl std::fmt::Display) -> RegistryError {
+    pub fn invalid_schema(why: impl std::fmt::Display) -> RegistryError {
         RegistryError::new(Code::INVALID_SCHEMA, format!("{INVALID_SCHEMA_PREFIX}: {why}"))
     }
 

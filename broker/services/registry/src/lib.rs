@@ -18,3 +18,4 @@ pub use error::{Code, RegistryError};
 pub use port::{Authentication, Credentials, Port, SignIn};
 pub use registry::{Call, Registry, Settings, Stats};
 pub use rights::Caller;
+pub use store::{Snapshot, issued_ids};

@@ -166,6 +166,9 @@ impl World {
     pub fn write_after_restore(&mut self) -> Result<(), Violation> {
         self.start_producer(ABANDONED_PRODUCER + 1)?;
         self.resume_producers();
+        if !self.schemas.registered.is_empty() {
+            self.start_registry_writer();
+        }
 
         self.working = true;
         self.run_until(self.now + WRITES_AFTER_RESTORE_US)?;

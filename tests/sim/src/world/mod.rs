@@ -172,6 +172,9 @@ impl World {
         let controller = Controller::new(StdRng::seed_from_u64(rng.random()), START_MS);
         let bucket = plan.tiering.map(|_| SimBucket::new(seed, mutation));
         let nodes = (1..=plan.brokers).map(|id| Node::new(id, &plan, bucket.clone())).collect();
+        let mut check = Checker::new(plan.election_wait_ms);
+        check.keeps_bare_offsets = mutation == Some(Mutation::KeepsBareOffsets);
+
         World {
             now: 0,
             rng,
@@ -180,7 +183,7 @@ impl World {
             controller,
             nodes,
             clients: Vec::new(),
-            check: Checker::new(plan.election_wait_ms),
+            check,
             offsets: OffsetBounds::default(),
             counter: Counter::default(),
             schemas: Ledger::default(),

@@ -2,12 +2,13 @@
 
 use bytes::{Bytes, BytesMut};
 use millrace_log::Origin;
-use millrace_metadata::NodeId;
 use millrace_metadata::names::SCHEMAS;
+use millrace_metadata::{Command, NodeId, Reply};
 use millrace_records::batch::set_offset_and_epoch;
 use millrace_records::record::Records;
 use millrace_records::{BatchView, OwnedRecord};
 use millrace_registry::state::State;
+use millrace_registry::{Snapshot, issued_ids};
 use millrace_replica::{AppendCx, Partition, Reader};
 use rand::Rng;
 
@@ -59,6 +60,31 @@ impl World {
         self.on_append(id, call, tp, appended, None);
     }
 
+    /// Stores the issued ids first. `None` without an active controller, or if the log's leader is deposed.
+    fn decide_schema(&mut self, tp: Tp, mut log: Replayed) -> Option<(Change, BytesMut)> {
+        let image = self.controller.image().clone();
+        if self.now < self.controller.down_until || image.partition(SCHEMAS, tp.1)?.leader_epoch != log.leader_epoch {
+            return None;
+        }
+
+        let snapshot = Snapshot::new(&image, log.state.clone(), log.end);
+        if self.mutation != Some(Mutation::ForgetsIssuedIds) {
+            log.state = log.state.with_id_floor(issued_ids::floor(&image, &snapshot).unwrap());
+        }
+
+        let number = self.unique();
+        let now_ms = self.now_ms();
+        let (change, batch, totals) = self.schemas.decide(&log, number, now_ms, &mut self.rng);
+
+        if totals != log.state.id_totals(&[]) {
+            let mut stored = issued_ids::change(&image, &snapshot, totals).unwrap().unwrap();
+            stored.version = number;
+            let reply = self.controller.submit(&Command::AlterDocuments { changes: vec![stored] }, now_ms);
+            assert!(matches!(reply, Reply::AlterDocuments(Ok(()))), "{reply:?}");
+        }
+        Some((change, batch))
+    }
+
     pub fn on_registry_response(
         &mut self,
         at: usize,
@@ -70,19 +96,23 @@ impl World {
         self.clients[at].work = Work::Registry(None);
 
         match (change, response) {
-            (None, Some(Response::Schemas(Some(log)))) if is_checked && self.working => {
-                self.schemas.check(&log)?;
-                let number = self.unique();
-                let now_ms = self.now_ms();
-                let (change, batch) = self.schemas.decide(&log, number, now_ms, &mut self.rng);
-                self.trace.record(self.now, format_args!("client {at}: {change:?} at {}", log.end));
+            (None, Some(Response::Schemas(Some(log)))) if self.working => {
+                if is_checked {
+                    self.schemas.check(&log)?;
+                }
 
-                self.clients[at].work = Work::Registry(Some(change));
-                let request = Request::ProduceAt { tp, batch };
-                self.call((Addr::Client(at), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
-                return Ok(());
+                let index = self.controller.index();
+                if let Some((change, batch)) = self.decide_schema(tp, *log) {
+                    self.trace.record(self.now, format_args!("client {at}: {change:?}"));
+                    self.clients[at].work = Work::Registry(Some(change));
+
+                    let request = Request::ProduceAt { tp, batch };
+                    self.call((Addr::Client(at), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
+                    return self.publish(index);
+                }
+                self.clients[at].leader = None;
             }
-            (Some(change), Some(Response::Produced(Ok(offset)))) if is_checked => {
+            (Some(change), Some(Response::Produced(Ok(offset)))) => {
                 self.schemas.acknowledged(change, offset)?;
             }
             _ => self.clients[at].leader = None,

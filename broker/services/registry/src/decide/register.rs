@@ -119,7 +119,7 @@ fn import(
         )));
     }
 
-    if let Some(holder) = state.owner_of(context_of(subject), id) {
+    if let Some(holder) = state.holders(context_of(subject), id).next() {
         let Some(same) = candidate.find(&[holder])? else {
             let why = format!("The id {id} belongs to another schema, and is never overwritten.");
             return Err(RegistryError::not_permitted(why));

@@ -7,23 +7,31 @@ use super::Deletion::{Permanent, Soft};
 use super::*;
 use crate::messages::ConfigUpdate;
 use crate::model::Mode;
-use crate::state::{Entry, State};
+use crate::state::{Entry, Record, State};
 
 /// Applies each decision through the records that would store it.
 #[derive(Default)]
 struct Subjects {
     state: State,
     offset: i64,
+    log: Vec<OwnedRecord>,
 }
 
 impl Subjects {
     fn apply(&mut self, entries: &[Entry]) {
-        for (key, value) in self.state.encode(entries) {
-            let key = Some(key.into());
-            let value = value.map(Into::into);
-            self.state.apply(&OwnedRecord { offset: self.offset, key, value, ..OwnedRecord::default() });
-            self.offset += 1;
+        for record in self.state.encode(entries) {
+            self.append(record);
         }
+    }
+
+    fn append(&mut self, record: Record) {
+        let key = Some(record.0.into());
+        let value = record.1.map(Into::into);
+        let record = OwnedRecord { offset: self.offset, key, value, ..OwnedRecord::default() };
+
+        self.state.apply(&record);
+        self.log.push(record);
+        self.offset += 1;
     }
 
     /// Returns the id and the version number.
@@ -183,4 +191,29 @@ fn an_import_overwrites_no_id_and_no_version() {
     }
 
     assert_eq!(subjects.set_mode("b", Mode::Import), Err(42205));
+}
+
+/// A replica that has lagged has the old records, and only the compacted form of the later ones.
+#[test]
+fn a_compacted_tombstone_revives_no_version() {
+    let mut registry = Subjects::default();
+    registry.append(registry.state.fix_ids().unwrap());
+    registry.register("a", avro("int")).unwrap();
+    let mut lagging = registry.state.clone();
+    registry.log.clear();
+
+    for text in ["string", "bytes"] {
+        registry.delete("a", None, Soft).unwrap();
+        registry.delete("a", None, Permanent).unwrap();
+        registry.set_mode("", Mode::Import).unwrap();
+        registry.register("a", json!({"schema": json!(text).to_string(), "id": 1, "version": 1})).unwrap();
+    }
+
+    for (index, record) in registry.log.iter().enumerate() {
+        if registry.log[index + 1..].iter().all(|later| later.key != record.key) {
+            lagging.apply(record);
+        }
+    }
+    assert_eq!(&*lagging.version("a", 1).unwrap().definition.text, r#""bytes""#);
+    assert!(!lagging.has_conflicts());
 }

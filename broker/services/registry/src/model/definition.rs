@@ -36,6 +36,11 @@ impl Definition {
         self.rule_set = rule_set.filter(|rule_set| *rule_set != RuleSet::default()).map(Box::new);
     }
 
+    /// Whether both decode records alike.
+    pub(crate) fn has_schema_of(&self, other: &Definition) -> bool {
+        self.kind == other.kind && self.text == other.text && self.references == other.references
+    }
+
     /// The same in every registry.
     pub fn guid(&self) -> Guid {
         let mut digest = Md5::new();

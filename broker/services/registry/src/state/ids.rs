@@ -16,7 +16,8 @@ pub struct IdTotals {
 }
 
 impl State {
-    pub(crate) fn with_id_floor(&self, id_floor: i32) -> State {
+    #[must_use]
+    pub fn with_id_floor(&self, id_floor: i32) -> State {
         let mut state = self.clone();
         state.id_floor = id_floor;
         state
@@ -27,7 +28,7 @@ impl State {
     }
 
     /// After `entries`, which issue at most one id.
-    pub(crate) fn id_totals(&self, entries: &[Entry]) -> IdTotals {
+    pub fn id_totals(&self, entries: &[Entry]) -> IdTotals {
         let mut totals = IdTotals::default();
         for context in self.contexts.values() {
             totals.highest = totals.highest.max(context.max_id);
@@ -43,8 +44,8 @@ impl State {
         totals
     }
 
-    /// The record of [`FIXED_IDS_KEY`], unless the log has it.
-    pub(crate) fn fix_ids(&self) -> Option<Record> {
+    /// The record after which no id changes, unless the log has it.
+    pub fn fix_ids(&self) -> Option<Record> {
         (!self.has_fixed_ids).then(|| (FIXED_IDS_KEY.to_vec(), Some(b"{}".to_vec())))
     }
 

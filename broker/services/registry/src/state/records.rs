@@ -17,6 +17,9 @@ const MAX_ID_SUBJECT: &str = "__MAX_ID";
 /// them. From `millrace.version` 22 on.
 pub(super) const FIXED_IDS_KEY: &[u8] = br#"{"keytype":"NOOP","subject":"__FIXED_IDS","magic":0}"#;
 
+/// Begins the subject of a [`removal_key`].
+const REMOVAL_PREFIX: &str = "__REMOVED:";
+
 /// A key and a value, or a tombstone.
 pub type Record = (Vec<u8>, Option<Vec<u8>>);
 
@@ -168,6 +171,21 @@ impl Key {
         };
         Some((key, json.seq))
     }
+}
+
+/// A `NOOP` key that acts as the tombstone of a version, from `millrace.version` 22 on. No later record has that key, so
+/// compaction cannot hide it from a replica or a link that lags. They would take the version's next record for a conflict.
+pub(super) fn removal_key(subject: &str, version: i32, offset: i64) -> Vec<u8> {
+    to_json(&key_json("NOOP", &format!("{REMOVAL_PREFIX}{offset}:{version}:{subject}")))
+}
+
+/// The subject and the version of a [`removal_key`].
+pub(super) fn decode_removal(bytes: &[u8]) -> Option<(String, i32)> {
+    let json: KeyJson<'_> = serde_json::from_slice(bytes).ok()?;
+    let (_offset, name) = json.subject.as_deref()?.strip_prefix(REMOVAL_PREFIX)?.split_once(':')?;
+    let (version, subject) = name.split_once(':')?;
+
+    (json.keytype == "NOOP").then_some((subject.to_owned(), version.parse().ok()?))
 }
 
 fn key_json(keytype: &'static str, scope: &str) -> KeyJson<'static> {

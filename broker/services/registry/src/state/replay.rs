@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millrace_records::OwnedRecord;
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
-use super::records::{Entry, FIXED_IDS_KEY, Key, Record};
+use super::records::{Entry, FIXED_IDS_KEY, Key, Record, decode_removal, removal_key};
 use super::version::Version;
 use crate::model::subject::{self, context_of};
 use crate::model::{Config, Guid, Mode};
@@ -26,10 +26,10 @@ pub struct State {
     last_seq: Option<i64>,
     /// Whether [`FIXED_IDS_KEY`] has been applied.
     pub(super) has_fixed_ids: bool,
-    /// By context and id: the versions that a record with another id has overwritten.
-    displaced: Map<(String, i32), Arc<Version>>,
+    /// Of the last applied record.
+    last_offset: i64,
     pub(super) version_count: usize,
-    /// The subjects and versions whose last record would give an id another schema.
+    /// The subjects and versions that the registry must write again, because a client has overwritten their keys.
     pub(super) conflicts: Set<(String, i32)>,
     /// New ids are above it, in every context.
     pub(super) id_floor: i32,
@@ -49,7 +49,15 @@ impl State {
     pub fn apply(&mut self, record: &OwnedRecord) {
         let raw_key = record.key.as_deref().unwrap_or_default();
         self.has_fixed_ids |= raw_key == FIXED_IDS_KEY;
-        let Some((key, seq)) = Key::decode(raw_key) else { return };
+        self.last_offset = record.offset;
+
+        let Some((key, seq)) = Key::decode(raw_key) else {
+            if let Some(removed) = decode_removal(raw_key) {
+                self.remove(&removed.0, removed.1);
+                self.conflicts.remove_mut(&removed);
+            }
+            return;
+        };
         let value = record.value.as_deref().filter(|value| !value.is_empty());
         self.track_spelling(&key, raw_key, value.is_some());
 
@@ -62,7 +70,18 @@ impl State {
             self.last_seq = Some(seq);
         }
 
-        match Entry::decode(key, value) {
+        let overwritten = match &key {
+            Key::Schema { subject, version } if self.has_fixed_ids && self.version(subject, *version).is_some() => {
+                Some((subject.clone(), *version))
+            }
+            _ => None,
+        };
+        let entry = Entry::decode(key, value);
+        if let (Some(name), None | Some(Entry::Tombstone(_))) = (overwritten, &entry) {
+            self.conflicts.insert_mut(name);
+        }
+
+        match entry {
             Some(Entry::Schema(version)) => {
                 let version = Version { offset: record.offset, timestamp: record.timestamp, ..*version };
                 if self.has_fixed_ids {
@@ -76,17 +95,18 @@ impl State {
         }
     }
 
-    /// The version that has or had this id, unless it was deleted permanently.
-    pub fn owner_of(&self, context: &str, id: i32) -> Option<&Arc<Version>> {
-        self.holders(context, id).next().or_else(|| self.displaced.get(&(context.to_owned(), id)))
-    }
-
     /// The records that store `entries`.
     pub fn encode(&self, entries: &[Entry]) -> Vec<Record> {
         let mut records = Vec::new();
         for entry in entries {
             let key = entry.key();
             let value = entry.encode_value();
+            if self.has_fixed_ids
+                && let Entry::Tombstone(Key::Schema { subject, version }) = entry
+            {
+                records.push((removal_key(subject, *version, self.last_offset), None));
+            }
+
             let spellings = self.spellings.get(&key).filter(|_| value.is_none());
             records.extend(spellings.into_iter().flatten().map(|spelling| (spelling.to_vec(), None)));
             records.push((key.encode(), value));
@@ -154,35 +174,23 @@ impl State {
         self.insert(version);
     }
 
-    /// Not even a record of the same version changes an id's text.
+    /// An id keeps its schema, and a version its id.
     fn add_with_fixed_ids(&mut self, version: Version) {
-        let context = context_of(&version.subject);
-
-        let conflict = self
-            .holders(context, version.id)
-            .take(2)
-            .chain(self.owner_of(context, version.id))
-            .find(|holder| holder.definition.text != version.definition.text)
-            .cloned();
-
-        match conflict {
-            None => {
-                if let Some(old) =
-                    self.version(&version.subject, version.number).filter(|it| it.id != version.id).cloned()
-                {
-                    self.displaced.insert_mut((context.to_owned(), old.id), old);
-                }
-                self.insert(version);
-            }
-            Some(holder) => {
-                // A registry may print the text anew when it deletes the version.
-                if version.is_deleted && holder.subject == version.subject && holder.number == version.number {
-                    self.insert(holder.deleted());
-                }
-                warn_of_conflict(&version);
-                self.conflicts.insert_mut((version.subject.to_string(), version.number));
-            }
+        let replaced = self.version(&version.subject, version.number);
+        let is_conflict = match replaced.or_else(|| self.holders(context_of(&version.subject), version.id).next()) {
+            Some(holder) => holder.id != version.id || !holder.definition.has_schema_of(&version.definition),
+            None => false,
+        };
+        if !is_conflict {
+            return self.insert(version);
         }
+
+        // A registry may print the text anew when it deletes the version.
+        if let Some(holder) = replaced.filter(|holder| version.is_deleted && holder.id == version.id) {
+            self.insert(holder.deleted());
+        }
+        warn_of_conflict(&version);
+        self.conflicts.insert_mut((version.subject.to_string(), version.number));
     }
 
     fn insert(&mut self, mut version: Version) {
@@ -212,10 +220,6 @@ impl State {
     }
 
     fn remove(&mut self, subject: &str, number: i32) {
-        if !self.conflicts.is_empty() {
-            self.conflicts.remove_mut(&(subject.to_owned(), number));
-        }
-
         let Some(version) = self.version(subject, number).cloned() else { return };
         if let Some(versions) = self.subjects.get_mut(subject) {
             versions.remove_mut(&number);
@@ -245,11 +249,7 @@ impl State {
 }
 
 fn warn_of_conflict(version: &Version) {
-    tracing::warn!(
-        offset = version.offset,
-        id = version.id,
-        "skipped a record of _schemas that gives an id another schema"
-    );
+    tracing::warn!(offset = version.offset, id = version.id, "skipped a record of _schemas that would change an id");
 }
 
 fn referrer_keys(version: &Version) -> impl Iterator<Item = (String, i32, i64)> {

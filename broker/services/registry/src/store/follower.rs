@@ -30,6 +30,13 @@ pub struct Snapshot {
     pub(super) end: i64,
 }
 
+impl Snapshot {
+    /// Of the leader that `image` names.
+    pub fn new(image: &Image, state: State, end: i64) -> Snapshot {
+        Snapshot { state, leadership: Leadership::of(image), end }
+    }
+}
+
 pub struct Follower {
     pub cluster: Cluster,
     /// `None` until the topic has been read to its end once.

@@ -2,6 +2,7 @@
 
 use millrace_frontend::cluster::{Cluster, ClusterError, load, put};
 use millrace_metadata::Image;
+use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::{ABSENT, REGISTRY_KEY_PREFIX};
 use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
 use millrace_metadata::limits::spans_rollback;
@@ -64,27 +65,33 @@ pub fn floor(image: &Image, snapshot: &Snapshot) -> Result<i32, ClusterError> {
 }
 
 /// Must succeed before an append to `snapshot` that results in `totals`. `image` has the snapshot's leader.
-pub async fn store(
+pub(crate) async fn store(
     cluster: &Cluster,
     image: &Image,
     snapshot: &Snapshot,
     totals: IdTotals,
 ) -> Result<(), ClusterError> {
-    let Some((mut issued, version)) = current(image, snapshot)? else { return Ok(()) };
+    let Some(change) = change(image, snapshot, totals)? else { return Ok(()) };
+    cluster.alter(vec![change]).await
+}
+
+/// What must be stored before that append. `None` below `millrace.version` 22.
+pub fn change(image: &Image, snapshot: &Snapshot, totals: IdTotals) -> Result<Option<DocumentChange>, ClusterError> {
+    let Some((mut issued, version)) = current(image, snapshot)? else { return Ok(None) };
 
     issued.totals =
         IdTotals { highest: totals.highest.max(issued.totals.highest), sum: totals.sum.max(issued.totals.sum) };
-    cluster.alter(vec![put(&format!("{REGISTRY_KEY_PREFIX}{NAME}"), version, &issued)?]).await
+    put(&format!("{REGISTRY_KEY_PREFIX}{NAME}"), version, &issued).map(Some)
 }
 
 /// A link's copy is protected after its promotion.
-pub fn are_protected(image: &Image) -> bool {
+pub(crate) fn are_protected(image: &Image) -> bool {
     image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS
         && image.topic(SCHEMAS).is_some_and(|topic| !topic.is_read_only())
 }
 
 /// Whether the log has ids that no append has stored: from before the upgrade, or from a migration.
-pub fn is_outdated(image: &Image, snapshot: &Snapshot) -> bool {
+pub(crate) fn is_outdated(image: &Image, snapshot: &Snapshot) -> bool {
     if !are_protected(image) || snapshot.leadership != Leadership::of(image) {
         return false;
     }
