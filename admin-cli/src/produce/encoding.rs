@@ -1,9 +1,12 @@
 //! Chooses how the text of keys and values becomes bytes.
 
+use bytes::Bytes;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use millrace_formats::{Encoder, Format, Part, SchemaId};
+use millrace_formats::{DataError, Encoder, Format, Part, SchemaId, SchemaKind};
+use millrace_registry::RegistryError;
 
+use super::validating::ValidatingEncoder;
 use crate::connection::ConnectionOptions;
 use crate::error::Error;
 
@@ -36,13 +39,18 @@ pub struct EncodeOptions {
 
 impl EncodeOptions {
     /// `None` if the part is produced as it is.
-    pub async fn encoder(&self, part: Part, topic: &str, access: &ConnectionOptions) -> Result<Option<Encoder>, Error> {
+    pub async fn encoder(
+        &self,
+        part: Part,
+        topic: &str,
+        access: &ConnectionOptions,
+    ) -> Result<Option<PartEncoder>, Error> {
         let (format, schema, message) = match part {
             Part::Key => (self.key_format, &self.key_schema, &self.key_message),
             Part::Value => (self.value_format, &self.value_schema, &self.value_message),
         };
         if schema.is_none() && format != Some(Format::Schema) {
-            return Ok(format.map(Encoder::plain));
+            return Ok(format.map(Encoder::plain).map(PartEncoder::Direct));
         }
 
         let registry = access.registry()?;
@@ -53,6 +61,28 @@ impl EncodeOptions {
             Err(_) => registry.version(name, None).await?,
         };
 
-        Ok(Some(registry.encoder(&found, message.as_deref()).await?))
+        if let (SchemaKind::Json, Some(id), None) = (found.schema_type, found.id, message) {
+            let started = ValidatingEncoder::start(id, registry.source(&found).await?);
+            return Ok(Some(PartEncoder::Validating(started.map_err(RegistryError::invalid_schema)?)));
+        }
+        Ok(Some(PartEncoder::Direct(registry.encoder(&found, message.as_deref()).await?)))
+    }
+}
+
+pub enum PartEncoder {
+    Direct(Encoder),
+    Validating(ValidatingEncoder),
+}
+
+impl PartEncoder {
+    pub fn takes_blank_text(&self) -> bool {
+        matches!(self, PartEncoder::Direct(encoder) if encoder.takes_blank_text())
+    }
+
+    pub fn encode(&self, text: &Bytes) -> Result<Vec<u8>, DataError> {
+        match self {
+            PartEncoder::Direct(encoder) => encoder.encode(text),
+            PartEncoder::Validating(encoder) => encoder.encode(text.clone()),
+        }
     }
 }

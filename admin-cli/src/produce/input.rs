@@ -7,9 +7,10 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::ValueEnum;
 use millrace_client::{Record, estimated_size};
-use millrace_formats::{Encoder, Part};
+use millrace_formats::Part;
 use tokio::sync::mpsc;
 
+use super::encoding::PartEncoder;
 use crate::error::Error;
 use crate::records::Line;
 use crate::timestamp::now_ms;
@@ -44,8 +45,8 @@ pub struct LineOptions {
     pub headers: Vec<(Bytes, Option<Bytes>)>,
     /// Treat an empty value as null.
     pub tombstones: bool,
-    pub key_encoder: Option<Encoder>,
-    pub value_encoder: Option<Encoder>,
+    pub key_encoder: Option<PartEncoder>,
+    pub value_encoder: Option<PartEncoder>,
 }
 
 /// A record and its explicit partition, if any.
@@ -221,7 +222,7 @@ impl LineOptions {
 
     /// For a blank line.
     fn is_record(&self, line: &[u8]) -> bool {
-        let is_value = self.value_encoder.as_ref().is_none_or(Encoder::takes_blank_text);
+        let is_value = self.value_encoder.as_ref().is_none_or(PartEncoder::takes_blank_text);
         self.format == Format::Text && (is_value || self.separator.is_some() || (self.tombstones && line.is_empty()))
     }
 

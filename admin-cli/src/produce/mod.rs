@@ -2,6 +2,7 @@
 
 mod encoding;
 mod input;
+mod validating;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

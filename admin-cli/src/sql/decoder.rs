@@ -104,7 +104,10 @@ impl Server {
             self.decoder.load(field, Format::Auto).await?;
 
             match self.decoder.schema(field) {
-                Ok(_) => _ = columns.add(&self.decoder, field),
+                Ok(_) => {
+                    columns.add(&self.decoder, field);
+                    columns.add_labels(&self.decoder, field);
+                }
                 Err(error) if field.schema_id().is_some() && !field.may_be_integer() => refusal = Some(error),
                 Err(_) => {}
             }

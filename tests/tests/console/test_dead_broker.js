@@ -57,6 +57,10 @@ async function aLostQuorumAndThenTheConsolesOwnBroker(first) {
   await ui.see("A majority of the controllers must be running", "#health");
   assert.doesNotMatch(await ui.page.locator("#nodes").innerText(), /needs Describe/, "an outage is not a missing right");
   await ui.shot("lost-quorum");
+  await ui.go("records?name=single");
+  await ui.see("Cannot read partition");
+  assert.equal((await ui.rows()).length, 1, "the survivor's record");
+  await ui.go("./");
   await control("kill", survivor);
   await ui.see("The broker does not respond");
 }

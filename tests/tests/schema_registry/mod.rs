@@ -242,6 +242,17 @@ mod full {
     }
 
     #[test]
+    fn produce_ends_an_endless_validation() -> Result<()> {
+        python_with(1, ["test_exact", "limits"], identity)
+    }
+
+    #[test]
+    fn sql_labels_what_is_ambiguous_or_unknown() -> Result<()> {
+        fetch_flink()?;
+        python_with(1, ["test_sql", "labels"], identity)
+    }
+
+    #[test]
     fn sql_changes_no_value() -> Result<()> {
         fetch_flink()?;
         python_with(1, ["test_sql", "values"], identity)

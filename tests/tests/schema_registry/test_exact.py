@@ -167,6 +167,19 @@ def test_equal_maps_have_equal_bytes():
     assert len(set(encoded("maps", [json.dumps({**counts, "packed": {"@type": "/maps.M", **counts}})] * 8))) == 1
 
 
+def test_the_option_packed_decides_the_bytes():
+    for syntax, packed, expected in [("proto3", "false", "00 0801 0802"), ("proto2", "true", "00 0a02 0102")]:
+        topic(syntax, f'syntax = "{syntax}"; message M {{ repeated int32 n = 1 [packed = {packed}]; }}', "PROTOBUF")
+        assert encoded(syntax, ['{"n": [1, 2]}']) == [bytes.fromhex(expected)]
+
+
+def limits_end_the_validation_of_a_json_schema():
+    links = {f"d{n}": {"anyOf": [{"$ref": f"#/definitions/d{n + 1}"}] * 2} for n in range(50)}
+    schema = {"definitions": {**links, "d50": {"type": "string"}}, "$ref": "#/definitions/d0"}
+    topic("doubling", json.dumps(schema), "JSON")
+    refuses("doubling", "1", "was not checked within")
+
+
 def test_a_required_field_is_required():
     message = "message M { required string id = 9; repeated M more = 2; extensions 5; }"
     topic("required", f'syntax = "proto2"; {message} extend M {{ optional M extra = 5; }}', "PROTOBUF")

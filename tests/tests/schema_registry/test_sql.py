@@ -3,7 +3,7 @@
 import json
 from decimal import Decimal
 
-from test_registry_support import URLS, create_topic, field, record, register
+from test_registry_support import URLS, create_topic, field, produce, record, register
 from test_samples import (
     EVENTS,
     FIRST,
@@ -121,3 +121,18 @@ def values():
     script += " /*+ OPTIONS('debezium-json.ignore-parse-errors' = 'true') */"
     result = millrace("sql", "-X", f"schema.registry.url={URLS[0]}", "-o", "json", script)
     assert result.returncode == 0 and result.stdout.splitlines() == ['{"id":5}'], result
+
+
+def labels_have_columns():
+    nested = "message Paid { string who = 1; } message Shipped { string carrier = 1; }"
+    schema = f'syntax = "proto3"; message M {{ map<string, string> tags = 1; repeated Paid all = 2; {nested} }}'
+    for topic, payloads in [("either", ["040002 0a0178", "040002"]), ("newer", ["00 1202 1807 2001"])]:
+        create_topic(topic)
+        prefix = b"\0" + register(f"{topic}-value", schema, "PROTOBUF").to_bytes(4, "big")
+        assert not any(produce(topic, [{"value": prefix + bytes.fromhex(it)} for it in payloads]))
+
+    assert rows("SELECT * FROM either; SELECT `all`, `@unknown` FROM newer;") == [
+        {"carrier": "x", "@ambiguous": '["M.Shipped","M.Paid"]'},
+        {"carrier": "", "@ambiguous": '["M.Shipped","M.Paid"]'},
+        {"all": [{"who": "", "@unknown": '{"3":[7]}'}], "@unknown": '{"4":[1]}'},
+    ]

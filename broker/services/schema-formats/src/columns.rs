@@ -6,8 +6,11 @@ use indexmap::IndexMap;
 use millrace_records::schema_id::SchemaId;
 
 use crate::decoder::{Decoder, Field};
+use crate::json::{Json, Members};
+use crate::plain::Format;
 use crate::schema::Schema;
-use crate::shape::Shape;
+use crate::shape::{AMBIGUOUS, Shape, UNKNOWN};
+use crate::source::SchemaKind;
 
 /// A schema adds no columns if all of them would then exceed this size. Each field counts with its name.
 const MAX_BYTES: usize = 256 << 10;
@@ -40,6 +43,17 @@ impl Columns {
         fits
     }
 
+    /// After [`Columns::add`], adds the members with which the decoder labels that record. One that it cannot decode has none.
+    pub fn add_labels(&mut self, decoder: &Decoder, field: Field<'_>) {
+        if decoder.schema(field).is_ok_and(|schema| schema.kind() == SchemaKind::Protobuf)
+            && let Ok(decoded) = decoder.decode(field, Format::Schema)
+            && decoded.text.contains("\"@")
+            && let Ok(Json::Object(members)) = Json::parse(&decoded.text)
+        {
+            label_record(&mut self.fields, &members);
+        }
+    }
+
     /// Of Protobuf, it adds the first message.
     pub fn add_schema(&mut self, schema: &Schema) {
         self.add_shape(schema.shape(None));
@@ -56,6 +70,25 @@ impl Columns {
     }
 }
 
+fn label_record(fields: &mut IndexMap<String, Shape>, members: &Members) {
+    for (name, value) in members {
+        match fields.get_mut(name) {
+            Some(shape) => label_value(shape, value),
+            None if [AMBIGUOUS, UNKNOWN].contains(&name.as_str()) => _ = fields.insert(name.clone(), Shape::Any),
+            None => {}
+        }
+    }
+}
+
+fn label_value(shape: &mut Shape, value: &Json) {
+    match (shape, value) {
+        (Shape::Record(fields), Json::Object(members)) => label_record(fields, members),
+        (Shape::Map(element), Json::Object(members)) => members.values().for_each(|it| label_value(element, it)),
+        (Shape::List(element), Json::Array(items)) => items.iter().for_each(|it| label_value(element, it)),
+        _ => {}
+    }
+}
+
 fn bytes(shape: &Shape) -> usize {
     match shape {
         Shape::List(element) | Shape::Map(element) => bytes(element),
@@ -67,7 +100,7 @@ fn bytes(shape: &Shape) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::{Checks, SchemaKind, Source};
+    use crate::source::{Checks, Source};
 
     fn with_property(name: &str, kind: &str) -> Schema {
         let text = serde_json::json!({"properties": {name: {"type": kind}}}).to_string();

@@ -14,7 +14,7 @@ use crate::limits::MAX_DECODED_BYTES;
 use crate::packed_types::{TypeCache, has_any};
 use crate::plain::{Format, hex, is_text};
 use crate::schema::Schema;
-use crate::shape::Purpose;
+use crate::shape::{AMBIGUOUS, Purpose};
 use crate::source::{Checks, Source};
 
 /// Binary data can begin like a schema id, so the lookups of unknown ones are limited. Only those of 4 or 8 bytes count
@@ -295,8 +295,9 @@ impl Decoder {
             return Ok(Decoded { label, ..Decoded::plain(Format::Schema, text) });
         };
 
-        if self.purpose == Purpose::Columns && text.starts_with("{\"") {
-            text.insert_str(1, &format!("\"@ambiguous\":{},", serde_json::Value::from(messages.clone())));
+        if self.purpose == Purpose::Columns && text.starts_with('{') {
+            let separator = if text == "{}" { "" } else { "," };
+            text.insert_str(1, &format!("\"{AMBIGUOUS}\":{}{separator}", serde_json::Value::from(messages.clone())));
         }
         let problem = format!("it is shown as {shown}, but may also be {}", others.join(" or "));
         Ok(Decoded { label, problem: Some(problem), ..Decoded::plain(Format::Schema, text) })

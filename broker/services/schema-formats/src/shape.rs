@@ -8,6 +8,10 @@ const MAX_FIELDS: usize = 1000;
 /// The most digits that Flink and Hive store.
 pub(crate) const MAX_DECIMAL_PRECISION: u32 = 38;
 
+/// The members that the decoder adds to a Protobuf message: the types that it may have, and the fields that its type lacks.
+pub(crate) const AMBIGUOUS: &str = "@ambiguous";
+pub(crate) const UNKNOWN: &str = "@unknown";
+
 /// Every value may also be null.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shape {

@@ -104,3 +104,14 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     };
     Reply::page("plots.html", page)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_latency_is_in_seconds() {
+        let plot = OF_BROKER.iter().find(|plot| plot.title == "Produce latency").unwrap();
+        assert_eq!([250.0, 1000.0].map(plot.format), ["250 ms", "1 s"]);
+    }
+}

@@ -222,16 +222,24 @@ impl Scan<'_> {
 
     async fn read_window(&self, partition: &mut Partition, deadline: Instant) -> Result<(), Error> {
         let Range { start, end } = partition.unread;
-        let first = start.max(end - partition.window);
+        let mut first = start.max(end - partition.window);
         let mut from = first;
         let before = partition.scanned_bytes;
         let mut newest = VecDeque::new();
 
         while from < end {
-            // A first window is always completed, so that every step makes progress.
-            if partition.window > partition.capacity as i64 && Instant::now() > deadline {
-                return Ok(());
+            if Instant::now() > deadline {
+                if partition.window > partition.capacity as i64 {
+                    return Ok(());
+                }
+                // A first window is always completed, so that every step makes progress. A search shortens it.
+                if self.search.is_some() && from < end - 1 {
+                    first = end - 1;
+                    from = first;
+                    newest.clear();
+                }
             }
+
             let (matches, next) = self.read(partition, from..end, deadline).await?;
             for record in &matches[matches.len().saturating_sub(partition.capacity)..] {
                 newest.push_front(self.row(partition.index, record));

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use prost::Message;
 use prost::encoding::{WireType, encode_key};
+use prost_reflect::prost_types::FieldDescriptorProto;
 use prost_reflect::{
     Cardinality, DynamicMessage, ExtensionDescriptor, FieldDescriptor, Kind, MessageDescriptor, Syntax,
 };
@@ -129,6 +130,12 @@ fn from_text(kind: &MessageDescriptor, text: &str) -> Result<Vec<u8>, DataError>
     Ok(parsed.map_err(DataError::new)?.encode_to_vec())
 }
 
+/// The library decides before it has interpreted the option `packed`.
+fn is_packed(field: &FieldDescriptorProto, kind: &Kind, by_default: bool) -> bool {
+    let is_packable = !matches!(kind, Kind::String | Kind::Bytes | Kind::Message(_));
+    is_packable && field.options.as_ref().and_then(|options| options.packed).unwrap_or(by_default)
+}
+
 /// A field or an extension.
 struct Slot {
     number: u32,
@@ -146,7 +153,7 @@ impl Slot {
             kind: field.kind(),
             cardinality: field.cardinality(),
             is_group: field.is_group(),
-            is_packed: field.is_packed(),
+            is_packed: is_packed(field.field_descriptor_proto(), &field.kind(), field.is_packed()),
             omits_default: !field.supports_presence() && !field.is_list(),
         }
     }
@@ -157,7 +164,7 @@ impl Slot {
             kind: field.kind(),
             cardinality: field.cardinality(),
             is_group: field.is_group(),
-            is_packed: field.is_packed(),
+            is_packed: is_packed(field.field_descriptor_proto(), &field.kind(), field.is_packed()),
             omits_default: false,
         }
     }

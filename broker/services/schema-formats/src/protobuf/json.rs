@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use super::fields::{Fields, Raw, wire_type_of};
 use super::similar_names::WrittenName;
+use crate::shape::UNKNOWN;
 
 use crate::error::DataError;
 use crate::limits::MAX_VALUE_DEPTH;
@@ -224,7 +225,7 @@ impl<'a> Writer<'a> {
     /// A varint as a number, and anything else in base64.
     fn unknown(&mut self, fields: &[&[Raw<'_>]]) -> Result<(), DataError> {
         self.has_unknown_fields = true;
-        self.name("@unknown")?;
+        self.name(UNKNOWN)?;
 
         self.out.push(b'{');
         for raws in fields {
