@@ -97,21 +97,32 @@ mod full {
 
     #[test]
     fn positions_from_before_their_epochs_survive_an_unclean_election() -> anyhow::Result<()> {
-        let mut aws = Aws::start(3, |plan, dir| {
+        before_confirmed_positions(3, |plan| plan)?.python("test_positions", "upgrade_")
+    }
+
+    #[test]
+    fn positions_without_an_owner_survive_an_election_after_the_upgrade() -> anyhow::Result<()> {
+        let mut aws =
+            before_confirmed_positions(5, |plan| (2..=5).fold(plan, |plan, id| plan.set_on(id, "aws.listeners", "")))?;
+        aws.python("test_positions", "unowned_")
+    }
+
+    /// This release at level 21.
+    fn before_confirmed_positions(nodes: i32, configure: fn(Plan) -> Plan) -> anyhow::Result<Aws> {
+        let mut aws = Aws::start(nodes, |plan, dir| {
             let plan =
                 plan.set("aws.s3.directory", &dir.join("buckets").to_string_lossy()).set("aws.replication.factor", "2");
-            Ok(plan.set("aws.lambda.endpoint", "http://127.0.0.1:4000").binary(&previous()?))
+            Ok(configure(plan).set("aws.lambda.endpoint", "http://127.0.0.1:4000").binary(&previous()?))
         })?;
 
-        for id in 1..=3 {
+        for id in 1..=nodes {
             aws.cluster.spec_mut(id)?.binary = None;
             aws.cluster.restart(id)?;
             aws.cluster.wait_formed(TIMEOUT)?;
         }
         aws.cluster.wait_controller_reachable(TIMEOUT)?;
         assert_eq!(aws.cluster.connect(1)?.update_feature(FEATURE, 21)?.0, 0);
-
-        aws.python("test_positions", "upgrade_")
+        Ok(aws)
     }
 
     #[test]

@@ -13,8 +13,11 @@ use crate::ids::TopicId;
 pub const ABSENT: u64 = 0;
 /// A read-only config of a stream's topic. DescribeConfigs returns it only when asked for it by name.
 pub const OPEN_SHARDS_CONFIG: &str = "kinesis.open.shards";
+/// The key of a data stream's document is this followed by the stream's name.
+pub const KINESIS_KEY_PREFIX: &str = "kinesis/";
 /// The key of a video stream's document is this followed by the stream's name.
 pub const VIDEO_KEY_PREFIX: &str = "video/";
+pub const STREAM_KEY_PREFIXES: [&str; 2] = [KINESIS_KEY_PREFIX, VIDEO_KEY_PREFIX];
 /// The name of a video stream's topic starts with this.
 pub const VIDEO_TOPIC_PREFIX: &str = "__video.";
 /// The key of a delivery stream's document is this followed by the stream's name.

@@ -37,6 +37,7 @@ pub mod text;
 pub mod tiering;
 mod topic_request;
 mod tracked_map;
+pub mod upgrade_epochs;
 mod voter_address;
 
 pub use acl_set::AclSet;

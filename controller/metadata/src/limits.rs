@@ -59,6 +59,8 @@ pub const DELETED_TOPICS_KEPT: usize = 20_000;
 pub const DOCUMENT_BYTES_MAX: usize = 8 << 20;
 /// Total bytes of all documents. Every broker keeps all of them in memory.
 pub const DOCUMENTS_BYTES_MAX: usize = 64 << 20;
+/// Further bytes from `millrace.version` 22 on. The front ends keep them from the users who have filled the others.
+pub const DOCUMENTS_RESERVE_BYTES: usize = DOCUMENTS_BYTES_MAX;
 /// Further bytes that only running deliveries may use. Each plan repeats its delivery stream's destination.
 pub const DELIVERY_RESERVE_BYTES: usize = DOCUMENTS_BYTES_MAX;
 

@@ -5,9 +5,11 @@ use millrace_metadata::document::{
     ABSENT, DELETED_LINKS_PREFIX, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, LINK_KEY_PREFIX,
     MAPPING_PROGRESS_PREFIX,
 };
-use millrace_metadata::limits::{DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
+use millrace_metadata::limits::{
+    DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX, DOCUMENTS_RESERVE_BYTES,
+};
 use millrace_metadata::record::PartitionDelta;
-use millrace_metadata::{ApiError, ErrorCode, Record, TopicId, features};
+use millrace_metadata::{ApiError, ErrorCode, Image, Record, TopicId, features};
 
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Draft, create_partitions, create_topics};
@@ -61,13 +63,23 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
     let document = Document { key: key.clone(), version: *version, value: value.clone(), topic, shards };
     draft.push(Record::Document(Box::new(document)));
 
-    let is_delivery_state = DELIVERY_STATE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-    let limit = DOCUMENTS_BYTES_MAX + if is_delivery_state { DELIVERY_RESERVE_BYTES } else { 0 };
+    let limit = total_limit(draft.image(), key);
     if draft.image().documents().bytes() > before.max(limit) {
         let why = format!("The descriptions of all streams would exceed {limit} bytes; delete some.");
         return Err(limit_reached(why));
     }
     Ok(())
+}
+
+fn total_limit(image: &Image, key: &str) -> usize {
+    let mut limit = DOCUMENTS_BYTES_MAX;
+    if image.level(features::MILLRACE_VERSION) >= features::CONFIRMED_POSITIONS {
+        limit += DOCUMENTS_RESERVE_BYTES;
+    }
+    if DELIVERY_STATE_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) {
+        limit += DELIVERY_RESERVE_BYTES;
+    }
+    limit
 }
 
 fn apply_layout(draft: &mut Draft, id: TopicId, layout: &Layout, cx: &mut Cx<'_>) -> Result<(), ApiError> {

@@ -3,7 +3,7 @@
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
 use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::{ControllerRegistration, FeatureRange};
-use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record, upgrade_epochs};
 
 use crate::election::sweep_topics;
 use crate::{Cx, Draft};
@@ -38,7 +38,15 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
     }
 
     for change in changes {
+        let reached = draft.image().level(&change.name) + 1..=change.level;
         draft.push(Record::FeatureLevel { name: change.name.clone(), level: change.level });
+
+        if change.name == features::MILLRACE_VERSION
+            && reached.contains(&features::CONFIRMED_POSITIONS)
+            && let Some(epochs) = upgrade_epochs::document(draft.image())
+        {
+            draft.push(Record::Document(Box::new(epochs)));
+        }
         if change.name == features::ELIGIBLE_LEADER_REPLICAS {
             sweep_topics(draft, cx.defaults, None, |p| !p.elr.is_empty());
         }

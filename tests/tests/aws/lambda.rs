@@ -74,12 +74,27 @@ fn a_planned_stop_keeps_the_order() -> Result<()> {
 }
 
 #[test]
+fn an_invocation_that_outlasts_a_stop_keeps_the_order() -> Result<()> {
+    start(1, |plan, _| Ok(plan))?.python("test_positions", "outlasting_")
+}
+
+#[test]
 fn positions_follow_the_horizon_and_idle_shards() -> Result<()> {
-    start(1, |plan, _| Ok(plan))?.python("test_positions", "test_")
+    let mut aws = start(1, |plan, _| Ok(plan.set("aws.firehose.allowed.destinations", "127.0.0.1:4000")))?;
+    aws.python("test_positions", "test_")
 }
 
 #[test]
 fn a_stream_waits_for_the_brokers_of_the_default_replication_factor() -> Result<()> {
     let mut aws = start(2, |plan, _| Ok(plan.set("default.replication.factor", "3")))?;
     aws.python("test_lambda_cluster", "too_few_")
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn one_users_streams_exclude_no_other_user() -> Result<()> {
+        start(1, |plan, dir| with_keys(plan, dir, json!([])))?.python("test_lambda_cluster", "documents_")
+    }
 }

@@ -226,3 +226,18 @@ def rights_include_a_reserve_for_users_with_few_mappings():
             create("open", admin, FunctionName=f"large{number}", **topic_source("open"), **large)
 
     create("open", user("writer"), **topic_source("open"), **large)
+
+
+def documents_have_a_reserve_for_users_with_few_streams():
+    wide = "\U00020000"
+    large = {"Tags": {f"{number}{wide * 126}": wide * 256 for number in range(50)}}
+    admin = user("admin", "kinesis", 1)
+    with fails("LimitExceededException", "delete some"):
+        for number in range(1000):
+            admin.create_stream(StreamName=f"large{number}", ShardCount=1, **large)
+
+    user("writer", "kinesis", 1).create_stream(StreamName="own", ShardCount=1, **large)
+    user("writer", "kinesisvideo", 1).create_stream(StreamName="camera")
+    create("own", user("writer", node=1))
+    with fails("LimitExceededException", "delete some"):
+        admin.create_stream(StreamName="more", ShardCount=1)

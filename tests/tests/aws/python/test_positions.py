@@ -18,6 +18,7 @@ from test_lambda_support import (
     result,
     shard,
     stream,
+    topic_source,
     wait_for_checkpoint,
 )
 from test_support import control, millrace, wait_for
@@ -46,6 +47,14 @@ def data(position):
 
 def archived(bucket):
     return {line.decode() for line in firehose.lines(firehose.objects(bucket))}
+
+
+def to_opensearch(name):
+    search = {"ClusterEndpoint": firehose.STAND_IN, "IndexName": "i", "BufferingHints": firehose.AT_ONCE}
+    search |= {"RoleARN": firehose.ROLE, "S3Configuration": firehose.s3("failed")}
+    firehose.firehose.create_delivery_stream(
+        DeliveryStreamName=name, AmazonopensearchserviceDestinationConfiguration=search, **firehose.stream_source(name)
+    )
 
 
 def first_partition(topic):
@@ -105,12 +114,7 @@ def election_loses_only_the_truncated_records():
     function = Function("u")
     uuid = create("u")
     firehose.create("archive", firehose.stream_source("u"), **LINES)
-    search = {"ClusterEndpoint": firehose.STAND_IN, "IndexName": "i", "BufferingHints": firehose.AT_ONCE}
-    search |= {"RoleARN": firehose.ROLE, "S3Configuration": firehose.s3("failed")}
-    source = firehose.stream_source("search")
-    firehose.firehose.create_delivery_stream(
-        DeliveryStreamName="search", AmazonopensearchserviceDestinationConfiguration=search, **source
-    )
+    to_opensearch("search")
     [kept] = put("u", "kept")
 
     lose(["u", "search", "split"], write)
@@ -163,6 +167,63 @@ def upgrade_during_an_invocation_and_an_open_buffer():
     for bucket in ("prompt", "later"):
         wait_for("the new objects", lambda bucket=bucket: archived(bucket) >= set(NEW))
         assert len(firehose.lines(firehose.objects(bucket))) == len(archived(bucket))
+
+
+def unowned_positions_keep_the_epochs_of_the_upgrade():
+    """Only node 1 runs deliveries, and it is down from before the upgrade until after the election."""
+
+    def write():
+        numbers.extend(put("u", *LOST))
+        output("produce", "t", stdin="\n".join(LOST))
+        wait_for("the objects", lambda: all(archived(bucket) == set(LOST) for bucket in ("of-u", "of-t")))
+        for uuid in uuids:
+            wait_for_checkpoint(uuid)
+
+        control("stop", 1)
+        output("cluster", "upgrade", "--yes")
+
+    numbers = []
+    stream("u")
+    output("topic", "create", "t", "--partitions", "1")
+    functions = [Function("u"), Function("t")]
+    uuids = [create("u"), create("t", **topic_source("t"))]
+    firehose.create("of-u", firehose.stream_source("u"), **LINES)
+    firehose.create("of-t", firehose.kafka_source("t"), **LINES)
+
+    lose(["u", "t"], write)
+    for topic in ("u", "t"):
+        output("produce", topic, stdin="\n".join(NEW))
+    control("start", 1)
+
+    for function in functions:
+        function.receives(*LOST, *NEW)
+    wait_for("the new objects", lambda: all(archived(bucket) == {*LOST, *NEW} for bucket in ("of-u", "of-t")))
+    assert data(after("u", numbers[-1])) == NEW
+
+
+def outlasting_invocation_is_not_overtaken():
+    def handler(event):
+        if batch_of(event) == ["old"] and not is_running.is_set():
+            is_running.set()
+            may_return.wait(120)
+
+    is_running, may_return = threading.Event(), threading.Event()
+    stream("slow", shards=2)
+    function = Function("slow", handler)
+    uuid = create("slow", BatchSize=1)
+    put("slow", "old", "new")
+    assert is_running.wait(60)
+
+    control("stop", 1)
+    control("start", 1)
+    kinesis.put_record(StreamName="slow", PartitionKey="other", ExplicitHashKey="0", Data="beside")
+    function.receives("beside")
+    wait_for("the report", lambda: "Invocation.Abandoned" in result(uuid))
+
+    may_return.set()
+    function.receives("beside", "old")
+    awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
+    function.receives("beside", "old", "old", "new")
 
 
 def stop_hands_over_after_the_running_invocation():
@@ -218,6 +279,34 @@ def test_expired_records_stay_expired():
     awslambda.update_event_source_mapping(UUID=uuid, Enabled=True)
     disabled.receives("new")
     wait_for("the report", lambda: "Source.RecordsExpired" in result(uuid))
+
+
+def test_a_delivery_stream_reads_no_expired_record():
+    def index(request):
+        if not is_open.is_set():
+            return 503, {}
+        lines = request.body.splitlines()[1::2]
+        documents.extend(json.loads(line)["v"] for line in lines)
+        return 200, {"items": [{"create": {"status": 201}}] * len(lines)}
+
+    documents = []
+    is_open = threading.Event()
+    firehose.routes["/_bulk"] = index
+    stream("late")
+    to_opensearch("late")
+    put("late", '{"v": "buffered"}')
+    wait_for("the failure", lambda: "503" in firehose.last_error("late"))
+
+    put("late", '{"v": "expired"}')
+    output("topic", "alter", "late", "-c", "retention.ms=1", "--yes")
+    wait_for("the expiry", lambda: data(iterator("late")) == [])
+    kinesis.increase_stream_retention_period(StreamName="late", RetentionPeriodHours=48)
+    put("late", '{"v": "new"}')
+    is_open.set()
+
+    wait_for("the new document", lambda: "new" in documents)
+    assert documents == ["buffered", "new"]
+    wait_for("the report", lambda: "Source.RecordsExpired" in firehose.last_error("late"))
 
 
 def test_a_purge_by_a_kafka_client_is_final():

@@ -66,6 +66,8 @@ pub fn redact_delivery_error<'a>(code: &str, message: &'a str) -> &'a str {
 
 /// The [`MappingCode::Other`] of a delivery that waits for memory.
 pub const MEMORY_EXHAUSTED: &str = "Memory.Exhausted";
+/// The [`MappingCode::Other`] of a mapping that waits for an invocation of its former owner.
+pub const INVOCATION_ABANDONED: &str = "Invocation.Abandoned";
 
 impl<'a> MappingCode<'a> {
     pub fn from_name(name: &'a str) -> MappingCode<'a> {

@@ -1,7 +1,7 @@
 //! Finds event source mappings whose function fails, or that no broker runs, and KCL applications whose table is full.
 
 use millrace_client::Client;
-use millrace_client::admin::status_text::{MEMORY_EXHAUSTED, MappingCode};
+use millrace_client::admin::status_text::{INVOCATION_ABANDONED, MEMORY_EXHAUSTED, MappingCode};
 
 use crate::finding::{Finding, Severity};
 use crate::groups::aws::{Consumer, describe};
@@ -59,6 +59,9 @@ fn remedy(code: MappingCode<'_>) -> &'static str {
         }
         MappingCode::Other(MEMORY_EXHAUSTED) => {
             "Raise aws.lambda.memory.bytes, or lower the BatchSize of slow functions."
+        }
+        MappingCode::Other(INVOCATION_ABANDONED) => {
+            "Wait, or once the invocation has ended, run `aws lambda update-event-source-mapping --enabled`."
         }
         MappingCode::Other(_) => "Check that the source exists, has leaders, and keeps its records long enough.",
     }

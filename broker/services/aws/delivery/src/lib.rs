@@ -2,7 +2,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod allow_list;
-pub mod allowance;
 pub mod buckets;
 mod compat;
 pub mod failure;

@@ -22,7 +22,7 @@ const CLAIM_DELAY: Duration = Duration::from_millis(100);
 const MAX_CLAIM_DELAY: Duration = Duration::from_secs(2);
 const MAX_CHANGES_PER_TICK: usize = 16;
 /// How long a planned stop waits for requests in flight. It leaves time for the rest of the stop in Kubernetes' 30 s.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
+pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A service whose deliveries each have two documents: a definition, and the progress that only the owner changes.
 pub trait Service: Send + Sync + 'static {
@@ -92,7 +92,7 @@ pub async fn supervise_until<S: Service>(service: Arc<S>, handover: Cancellation
     let mut deliveries = Deliveries::default();
     handover.run_until_cancelled(schedule(&service, &mut deliveries, &handover)).await;
 
-    let deadline = tokio::time::Instant::now() + HANDOVER_TIMEOUT;
+    let deadline = tokio::time::Instant::now() + HANDOVER_TIMEOUT + HANDOVER_WRITE_TIMEOUT;
     for (name, delivery) in deliveries.0 {
         if let Some(worker) = delivery.worker
             && tokio::time::timeout_at(deadline, worker).await.is_err()

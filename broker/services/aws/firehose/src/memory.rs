@@ -1,12 +1,17 @@
-//! The memory of deliveries. Reservations are served in order, and no task holds one while it waits for another.
+//! The memory of deliveries. Users take turns, and no task holds one while it waits for another.
 
+use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millrace_delivery::failure::{Code, Failure};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
+
+use crate::documents::DeliveryStream;
 
 const PERMIT_BYTES: usize = 1024;
 /// One reservation takes at most the external pool divided by this.
@@ -17,7 +22,7 @@ const SLOW_AFTER: Duration = Duration::from_secs(5);
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
 const LONG_WAIT: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Pool {
     /// `aws.firehose.memory.bytes`, for work that waits only for this cluster and for S3.
     Local,
@@ -32,6 +37,8 @@ pub struct Memory {
     external: Semaphore,
     slow: Semaphore,
     eviction: Notify,
+    /// Only one reservation of a user is in a pool's queue, so it delays another user's by at most that one.
+    turns: Mutex<HashMap<(Pool, String), Weak<Semaphore>>>,
     local_permits: usize,
     share_permits: usize,
 }
@@ -52,6 +59,7 @@ impl Memory {
             external: Semaphore::new(share_permits * EXTERNAL_SHARES),
             slow: Semaphore::new(share_permits * (EXTERNAL_SHARES - 1)),
             eviction: Notify::new(),
+            turns: Mutex::default(),
             local_permits,
             share_permits,
         }
@@ -68,17 +76,29 @@ impl Memory {
     }
 
     /// Reserves `bytes`, or the pool's limit if that is smaller. A long wait is logged.
-    pub async fn reserve(&self, stream: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
-        let mut reservation = pin!(self.acquire(pool, bytes));
+    pub async fn reserve(&self, stream: &DeliveryStream, pool: Pool, bytes: usize) -> Reservation<'_> {
+        let mut reservation = pin!(self.acquire(stream.creator.as_deref().unwrap_or_default(), pool, bytes));
         if let Ok(reservation) = timeout(LONG_WAIT, &mut reservation).await {
             return reservation;
         }
 
-        tracing::warn!(stream, bytes, "a delivery waits for memory; raise aws.firehose.memory.bytes");
+        tracing::warn!(stream = stream.name, bytes, "a delivery waits for memory; raise aws.firehose.memory.bytes");
         reservation.await
     }
 
-    async fn acquire(&self, pool: Pool, bytes: usize) -> Reservation<'_> {
+    fn turn_of(&self, user: &str, pool: Pool) -> Arc<Semaphore> {
+        let mut turns = self.turns.lock();
+        turns.retain(|_, turn| turn.strong_count() > 0);
+
+        let known = turns.entry((pool, user.to_owned())).or_default();
+        let turn = known.upgrade().unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        *known = Arc::downgrade(&turn);
+        turn
+    }
+
+    async fn acquire(&self, user: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
+        let _turn = self.turn_of(user, pool).acquire_owned().await;
+
         let permits = bytes.min(self.limit(pool)).div_ceil(PERMIT_BYTES) as u32;
         let slow = if pool == Pool::Slow { self.slow.acquire_many(permits).await.ok() } else { None };
 
@@ -126,4 +146,30 @@ fn evicted() -> Failure {
          raise aws.firehose.memory.bytes"
     );
     Failure::new(Code::Evicted, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_backlog_delays_another_user_by_one_reservation() {
+        for pool in [Pool::Local, Pool::External, Pool::Slow] {
+            let memory = Memory::new(6 << 20);
+            let served = Mutex::new(Vec::new());
+
+            let users = ["ann"; 20].into_iter().chain(["bob"]);
+            join_all(users.map(async |user| {
+                let _held = memory.acquire(user, pool, usize::MAX).await;
+                served.lock().push(user);
+                tokio::task::yield_now().await;
+            }))
+            .await;
+
+            let before = served.lock().iter().position(|user| *user == "bob").unwrap();
+            assert!(before <= EXTERNAL_SHARES + 2, "{pool:?}: {before}");
+        }
+    }
 }

@@ -61,8 +61,9 @@ impl Boundaries {
 
 /// The end of the partition's last closed shard.
 pub fn last_boundary(stream: &Stream, partition: i32) -> Option<Position> {
-    let epoch = *stream.history.as_ref()?.end_epochs.get(&partition)?;
-    Some(Position { offset: *stream.partition_ends.get(partition as usize)?, epoch: Some(epoch) })
+    let offset = *stream.partition_ends.get(partition as usize).filter(|end| **end > 0)?;
+    let epoch = stream.history.as_ref().and_then(|history| history.end_epochs.get(&partition).copied());
+    Some(Position { offset, epoch })
 }
 
 pub fn truncate(stream: &mut Stream, partition: i32, end: i64) {

@@ -6,55 +6,49 @@ use millrace_frontend::cluster::{ClusterError, Route};
 use millrace_metadata::limits::{ROLLBACK_EPOCH_GAP, spans_rollback};
 
 use crate::service::View;
-use crate::stream::{FINAL_EPOCH, History, State, Stream};
+use crate::stream::{FINAL_EPOCH, History, Stream};
 
 pub fn is_outdated(view: &View) -> bool {
     match &view.history {
         Some(history) => history.retention_ms != view.retention_ms || history.expired_ms > Timestamp::now().0,
-        None => view.pending.is_empty() && view.route(0).epoch().is_some(),
+        None => view.route(0).epoch().is_some(),
     }
 }
 
-/// Whether a put must wait for [`update`]. See [`last_plain_epoch`].
+/// Whether a put must wait for [`update`], because its sequence numbers may need an epoch.
 pub fn is_awaited(view: &View, route: &Route) -> bool {
-    view.history.is_none() && route.epoch().is_some_and(|epoch| spans_rollback(0, epoch))
+    view.history.is_none()
+        && route.epoch().is_some_and(|epoch| spans_rollback(0, epoch) || route.upgrade_epoch() != Some(epoch))
 }
 
 pub async fn update(view: &View) -> Result<(), ClusterError> {
-    if !is_outdated(view) {
-        return Ok(());
-    }
-
-    let mut stream = Stream::clone(view);
-    let history = match stream.history.take() {
-        Some(history) => history,
-        None => begin(view, &mut stream).await?,
-    };
-    stream.history = Some(History { retention_ms: view.retention_ms, expired_ms: view.horizon_ms(), ..history });
-
-    view.store(&stream, None).await
+    if is_outdated(view) { view.store(&updated(view).await?, None).await } else { Ok(()) }
 }
 
-/// The records of the current leaders keep sequence numbers without an epoch, because users have stored some of them.
-async fn begin(view: &View, stream: &mut Stream) -> Result<History, ClusterError> {
-    for shard in &mut stream.shards {
-        let open = shard.partition.filter(|_| shard.state == State::Open);
-        shard.last_plain_epoch = match open {
+pub async fn updated(view: &View) -> Result<Stream, ClusterError> {
+    let mut stream = Stream::clone(view);
+    if !is_outdated(view) {
+        return Ok(stream);
+    }
+
+    // The records up to the upgrade keep sequence numbers without an epoch, because users have stored some of them.
+    for shard in stream.shards.iter_mut().filter(|_| view.history.is_none()) {
+        shard.last_plain_epoch = match shard.partition.filter(|_| shard.end_offset().is_none()) {
             Some(partition) => last_plain_epoch(&view.route(partition)).await?,
             None => Some(FINAL_EPOCH),
         };
     }
 
-    let with_boundary = (0..).zip(&stream.partition_ends).filter(|(_, end)| **end > 0);
-    let end_epochs = with_boundary.filter_map(|(partition, _)| Some((partition, view.route(partition).epoch()?)));
-    Ok(History { end_epochs: end_epochs.collect(), ..History::default() })
+    let history = stream.history.take().unwrap_or_default();
+    stream.history = Some(History { retention_ms: view.retention_ms, expired_ms: view.horizon_ms(), ..history });
+    Ok(stream)
 }
 
-/// A backup from just after the upgrade has no history. The epochs since its restore have no records yet, and must not
-/// repeat the numbers of the lost ones.
+/// If a cluster is upgraded after a restore and before any write, the new records do not repeat the numbers of the lost ones.
 async fn last_plain_epoch(route: &Route) -> Result<Option<i32>, ClusterError> {
-    let Some(epoch) = route.epoch().filter(|epoch| spans_rollback(0, *epoch)) else { return Ok(route.epoch()) };
+    let at_upgrade = route.upgrade_epoch().or(route.epoch());
+    let Some(epoch) = at_upgrade.filter(|epoch| spans_rollback(0, *epoch)) else { return Ok(at_upgrade) };
 
     let before = Position { offset: route.log_end().await?, epoch: Some(epoch - ROLLBACK_EPOCH_GAP) };
-    Ok(if route.confirm(before).await?.offset == before.offset { before.epoch } else { Some(epoch) })
+    Ok(if route.confirm(before).await?.offset == before.offset { before.epoch } else { at_upgrade })
 }

@@ -111,7 +111,10 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
 fn position_of(view: &View, shard: &Shard, text: &str, is_after: bool) -> Option<Position> {
     let number = view.parse_sequence(shard.id, text)?;
     let offset = number.offset(is_after);
-    let epoch = number.epoch().or(shard.last_plain_epoch).filter(|epoch| *epoch != FINAL_EPOCH);
+    let epoch = match number.epoch().or(shard.last_plain_epoch) {
+        Some(FINAL_EPOCH) => shard.partition.and_then(|partition| view.route(partition).epoch()),
+        epoch => epoch,
+    };
 
     let is_inside = (shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX)).contains(&offset);
     (is_inside || view.history.is_some()).then_some(Position { offset, epoch })

@@ -10,7 +10,7 @@ use millrace_metadata::command::Layout;
 
 use crate::service::{Kinesis, View};
 use crate::stream::{MAX_SHARDS, Stream};
-use crate::{boundaries, plan};
+use crate::{boundaries, history, plan};
 
 /// Partitions whose ends are queried at once.
 const CONCURRENCY: usize = 32;
@@ -66,7 +66,7 @@ pub async fn finish(kinesis: &Kinesis, view: &View) -> Result<(), ClusterError> 
     let ends = stream::iter(plan::closing_partitions(view)).map(|partition| committed_end(kinesis, view, partition));
     let ends: Vec<End> = ends.buffer_unordered(CONCURRENCY).try_collect().await?;
 
-    let mut stream = Stream::clone(view);
+    let mut stream = history::updated(view).await?;
     for End { partition, position, previous } in &ends {
         if let Some(previous) = previous {
             boundaries::truncate(&mut stream, *partition, previous.offset);

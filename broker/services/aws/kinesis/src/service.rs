@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use millrace_aws::{Error, Timestamp, Volumes};
+use millrace_aws::{Error, Timestamp, Volumes, allowance};
 use millrace_aws_model::kinesis::EncryptionType;
 use millrace_frontend::cluster::{self, Cluster, ClusterError, Route};
 use millrace_http::Budget;
-use millrace_metadata::command::Layout;
+use millrace_metadata::command::{DocumentChange, Layout};
 use millrace_metadata::document::Document;
 use millrace_metadata::features::{self, KEYS_AND_POLICIES};
 use millrace_metadata::{Image, TopicImage};
@@ -129,9 +129,11 @@ impl View {
 
     /// Replaces the document, unless it has changed since this view.
     pub async fn store(&self, stream: &Stream, layout: Option<Layout>) -> Result<(), ClusterError> {
-        let mut change = cluster::put(&document_key(self.name()), self.parsed.version, stream)?;
-        change.layout = layout;
-        self.cluster.alter(vec![change]).await
+        self.cluster.alter(vec![self.change(stream, layout)?]).await
+    }
+
+    fn change(&self, stream: &Stream, layout: Option<Layout>) -> Result<DocumentChange, ClusterError> {
+        Ok(DocumentChange { layout, ..cluster::put(&document_key(self.name()), self.parsed.version, stream)? })
     }
 }
 
@@ -223,7 +225,10 @@ impl Kinesis {
             let view = self.current(name).await?;
             let mut stream = Stream::clone(&view);
             let layout = edit(&view, &mut stream)?;
-            match view.store(&stream, layout).await {
+            let change = view.change(&stream, layout)?;
+            allowance::check_stream(&self.cluster.image(), &change, stream.creator.as_deref())?;
+
+            match self.cluster.alter(vec![change]).await {
                 Err(ClusterError::Conflict) if retries.wait().await => {}
                 result => return Ok(result?),
             }

@@ -9,7 +9,7 @@ use millrace_metadata::{Image, TopicImage};
 
 use crate::boundaries::Boundaries;
 use crate::sequence::SequenceNumber;
-use crate::stream::{FINAL_EPOCH, KEY_PREFIX, Shard, ShardId, State, Stream, document_key, retention_ms};
+use crate::stream::{KEY_PREFIX, Shard, ShardId, State, Stream, document_key, retention_ms};
 
 pub struct Shards {
     stream: Stream,
@@ -84,12 +84,6 @@ impl Shards {
     /// Older records of the stream `name` have expired.
     pub fn horizon_ms(&self, image: &Image, name: &str) -> i64 {
         self.stream.horizon_at(Timestamp::now().0, retention_ms(image, name))
-    }
-
-    /// The leader epochs in which the partitions with an open shard reached `millrace.version` 22.
-    pub fn upgrade_epochs(&self) -> impl Iterator<Item = (i32, i32)> {
-        let epochs = self.stream.shards.iter().filter_map(|shard| shard.partition.zip(shard.last_plain_epoch));
-        epochs.filter(|(_, epoch)| *epoch != FINAL_EPOCH)
     }
 
     /// The horizon, unless the stream is younger. A search by time may need the bucket.

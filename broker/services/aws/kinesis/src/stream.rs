@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::sequence::SequenceNumber;
 
-pub const KEY_PREFIX: &str = "kinesis/";
+pub const KEY_PREFIX: &str = millrace_metadata::document::KINESIS_KEY_PREFIX;
 /// The most that UpdateMaxRecordSize allows, and the most that one call carries.
 pub const MAX_RECORD_BYTES: usize = 10 << 20;
 /// Open shards per stream.
@@ -61,12 +61,15 @@ pub struct Stream {
     /// From `millrace.version` 22 on. Sequence numbers then have leader epochs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<History>,
+    /// The principal whom the document is charged to. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 /// What keeps a truncation and a longer retention from changing the past.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct History {
-    /// By partition: the leader epoch of its entry in [`Stream::partition_ends`].
+    /// By partition: the leader epoch of its entry in [`Stream::partition_ends`], unless that is from before the upgrade.
     pub end_epochs: BTreeMap<i32, i32>,
     /// The topic's retention when `expired_ms` was stored.
     pub retention_ms: Option<i64>,

@@ -47,6 +47,10 @@ impl Mapping {
         self.configuration.uuid.as_deref().unwrap_or_default()
     }
 
+    pub fn modified_ms(&self) -> Option<i64> {
+        self.configuration.last_modified.map(|time| time.0)
+    }
+
     pub fn source_arn(&self) -> &str {
         self.configuration.event_source_arn.as_deref().unwrap_or_default()
     }
@@ -87,6 +91,18 @@ pub struct Progress {
     pub epochs: Epochs,
     pub has_succeeded: bool,
     pub error: Option<LastError>,
+    /// By partition, from `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub abandoned: BTreeMap<i32, AbandonedInvocation>,
+}
+
+/// It has outlasted a planned stop of its broker. Its partition waits, so that later records do not overtake it.
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct AbandonedInvocation {
+    /// When Lambda ends it at the latest, in ms since 1970.
+    pub deadline_ms: i64,
+    /// The mapping's `LastModified`. An update ends the wait.
+    pub modified_ms: Option<i64>,
 }
 
 impl Progress {

@@ -3,6 +3,7 @@
 
 mod access;
 mod admission;
+pub mod allowance;
 mod api;
 mod call;
 mod caller;

@@ -30,6 +30,9 @@ pub struct Stream {
     /// The requested key, if it is no master key. From `millrace.version` 13 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kms_key_id: Option<String>,
+    /// The principal whom the document is charged to. From `millrace.version` 22 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<String>,
 }
 
 #[derive(Clone)]

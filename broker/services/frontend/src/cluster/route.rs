@@ -9,7 +9,7 @@ use millrace_client::leader::{Fetched, Leader, Produced, Read};
 use millrace_client::position::{BatchEpochs, Position};
 use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
-use millrace_metadata::{ErrorCode, TopicImage};
+use millrace_metadata::{ErrorCode, TopicImage, upgrade_epochs};
 use millrace_wire::extensions::{LeaseTablesRequest, LeaseTablesResponse};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -184,6 +184,11 @@ impl Route {
         self.topic.partition(self.partition).filter(|_| level >= CONFIRMED_POSITIONS).map(|state| state.leader_epoch)
     }
 
+    /// The leader epoch of the positions from before their feature level.
+    pub fn upgrade_epoch(&self) -> Option<i32> {
+        upgrade_epochs::find(&self.leaders.host.images().borrow(), self.topic.id, self.partition)
+    }
+
     /// An offset that a request on this route has returned.
     pub fn position(&self, offset: i64) -> Position {
         Position { offset, epoch: self.epoch() }
@@ -192,10 +197,12 @@ impl Route {
     /// The same position in this route's log. Its offset is lower if an unclean election or a restore has truncated the log
     /// below it. It takes a request only after a change of the leader epoch.
     pub async fn confirm(&self, position: Position) -> Result<Position, ClusterError> {
-        let Some(epoch) = position.epoch.filter(|_| position.epoch != self.epoch()) else {
-            return Ok(self.position(position.offset));
+        let current = self.epoch();
+        let epoch = position.epoch.or_else(|| self.upgrade_epoch());
+        let Some(epoch) = epoch.filter(|_| epoch != current) else {
+            return Ok(Position { offset: position.offset, epoch: current });
         };
-        if position.epoch > self.epoch() {
+        if Some(epoch) > current {
             return Err(ClusterError::Retriable(format!("this broker does not know the leader epoch {epoch} yet")));
         }
 

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Error, Response};
+use millrace_aws::{Call, Error, Response, allowance};
 use millrace_aws_model::firehose::{CreateDeliveryStreamInput, CreateDeliveryStreamOutput, DeliveryStreamType, Tag};
-use millrace_delivery::allowance;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::put;
 use millrace_kinesis::Shards;

@@ -1,7 +1,7 @@
 //! What the handlers share: authorization, and reading and changing a delivery stream's document.
 
+use millrace_aws::allowance::Allowance;
 use millrace_aws::{Call, Error, Location};
-use millrace_delivery::allowance::Allowance;
 use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
@@ -93,7 +93,7 @@ pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destina
     let image = firehose.cluster.image();
     let total: usize = image.documents().under(STREAMS).map(|document| document.value.len()).sum();
     let replaced = image.documents().get(&stream.key()).map_or(0, |document| document.value.len());
-    let allowance = Allowance { prefix: STREAMS, count: usize::MAX, bytes: MAX_TOTAL_BYTES };
+    let allowance = Allowance { prefixes: &[STREAMS], count: usize::MAX, bytes: MAX_TOTAL_BYTES };
     if bytes > replaced
         && total - replaced + bytes > MAX_TOTAL_BYTES
         && !allowance.has_reserve_for(&image, &stream.key(), bytes, stream.creator.as_deref())

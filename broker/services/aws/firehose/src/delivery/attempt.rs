@@ -99,7 +99,7 @@ impl Attempt<'_> {
     }
 
     async fn back_up(&self, layout: &Layout, buffer: &Buffer, naming: Naming) -> Result<(), Failure> {
-        let _memory = self.firehose.memory.reserve(&self.stream.name, Pool::Local, buffer.weight * COPIES).await;
+        let _memory = self.firehose.memory.reserve(self.stream, Pool::Local, buffer.weight * COPIES).await;
         let topic = source_of(&self.firehose.cluster, self.stream)?;
 
         // An aggregate can have too many records to hold them apart.
@@ -123,7 +123,7 @@ impl Attempt<'_> {
             Pool::External if self.stats.is_endpoint_slow.load(Ordering::Relaxed) => Pool::Slow,
             pool => pool,
         };
-        let mut memory = self.firehose.memory.reserve(&self.stream.name, pool, buffer.weight * COPIES).await;
+        let mut memory = self.firehose.memory.reserve(self.stream, pool, buffer.weight * COPIES).await;
         let input = self.load(buffer).await?;
 
         let is_conversion = matches!(self.planned.target, Target::S3(Some(_)));

@@ -9,5 +9,4 @@ mod scanner;
 mod scheduling;
 pub mod source;
 mod staging;
-mod upgrade;
 mod worker;

@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::key_order::{KeyOrder, Ordered};
-use millrace_delivery::positions::{Epochs, truncated};
+use millrace_delivery::positions::truncated;
 use millrace_delivery::topic::{Topic, expired};
 use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::ShardId;
 
 use super::buffering::{Cutter, Limits};
 use super::source::{read_from, source_of, unpack};
-use super::upgrade::adopt_ranges;
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
 use crate::record::{Record, now_ms};
@@ -49,7 +48,7 @@ pub struct Scanner {
     queue: VecDeque<i32>,
     failing_since: BTreeMap<i32, Instant>,
     /// Until [`Scanner::scan`] reports it.
-    truncation: Option<Failure>,
+    loss: Option<Failure>,
 }
 
 impl Scanner {
@@ -80,7 +79,7 @@ impl Scanner {
             }
         }
 
-        self.truncation.take().map_or(result, Err)
+        self.loss.take().map_or(result, Err)
     }
 
     /// Whether the last read ended at `end`, under the same leader.
@@ -123,15 +122,27 @@ impl Scanner {
         }
 
         self.waiting.remove(&partition);
-        if let Some((_, shard)) = shard
-            && self.shards.insert(partition, shard) != Some(shard)
+        if let Some((_, shard)) = &shard
+            && self.shards.insert(partition, *shard) != Some(*shard)
         {
             self.cutter.fix_order();
         }
 
+        // Retention deletes the expired records of a stream only some time later.
+        let mut records = fetched.records.into_iter().peekable();
         let mut range = Range { partition, from, to: from, epoch };
+        if let (Some((shards, _)), SourceKind::Stream(_)) = (&shard, &stream.source.kind) {
+            let horizon_ms = shards.horizon_ms(&topic.cluster.image(), &topic.image()?.name);
+            while let Some(record) = records.next_if(|record| record.timestamp < horizon_ms) {
+                range.to = record.offset + 1;
+            }
+        }
+        if range.to > from {
+            self.loss = Some(expired(partition, from));
+        }
+
         let full = self.cutter.full.len();
-        for stored in fetched.records {
+        for stored in records {
             range = Range { from: range.to, to: stored.offset + 1, ..range };
             self.cutter.add(range, unpack(stream, partition, &epochs, stored), limits);
         }
@@ -152,14 +163,6 @@ impl Scanner {
         Ok(())
     }
 
-    /// See [`super::upgrade`].
-    pub fn adopt_epochs(&mut self, source: &Epochs) {
-        adopt_ranges(source, self.cutter.full.iter_mut().chain([&mut self.cutter.open]));
-        for (partition, position) in &mut self.positions {
-            source.fill(*partition, &mut position.epoch);
-        }
-    }
-
     fn scanned_to(&self, partition: i32) -> i64 {
         self.positions.get(&partition).map_or(0, |position| position.offset)
     }
@@ -170,7 +173,7 @@ impl Scanner {
         let kept = topic.route(partition)?.confirm(*position).await?;
 
         if kept.offset < position.offset {
-            self.truncation = Some(truncated(partition, kept.offset));
+            self.loss = Some(truncated(partition, kept.offset));
         }
         *position = kept;
         Ok(kept)

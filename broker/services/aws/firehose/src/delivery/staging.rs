@@ -149,7 +149,7 @@ pub async fn stage(
     } else {
         Pool::Local
     };
-    let memory = firehose.memory.reserve(&stream.name, pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
+    let memory = firehose.memory.reserve(stream, pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
 
     let (cutter, input, lambda_failure) = Default::default();
     let events = StreamEvents::new(&image, stream);

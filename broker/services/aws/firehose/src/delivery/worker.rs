@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use millrace_client::admin::status_text::redact_delivery_error;
 use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure, LastError};
-use millrace_delivery::positions::Epochs;
 use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::load;
@@ -20,7 +19,6 @@ use super::retention::{Retention, delete_before};
 use super::scanner::Scanner;
 use super::source::{check_bucket, source_of, trim, truncate};
 use super::staging::stage;
-use super::upgrade::{Upgrade, adopt_progress, adopt_ranges};
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, DeliveryStream, Plan, Progress, STREAMS, SourceKind, Staged};
 use crate::record::now_ms;
@@ -59,7 +57,6 @@ pub struct Worker {
     tenure: Tenure,
     configuration: Option<Arc<Configuration>>,
     scanner: Scanner,
-    upgrade: Upgrade,
     retention: Retention,
     /// Buffers that are due and have no plan yet.
     due: Vec<Buffer>,
@@ -79,7 +76,6 @@ impl Worker {
             stats: firehose.stats_of(&name),
             is_retry: progress.plan.is_some(),
             scanner: Scanner::new(positions),
-            upgrade: Upgrade::watch(&firehose.cluster),
             firehose,
             name,
             progress,
@@ -123,19 +119,8 @@ impl Worker {
             && self.configuration().is_ok_and(|it| !matches!(it.pipeline.target, Target::S3(_)))
     }
 
-    async fn adopt_epochs(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
-        let Some(image) = self.upgrade.take(&self.firehose.cluster.image()).await else { return Ok(()) };
-        let Some(source) = stream.source_topic(&image) else { return Ok(()) };
-
-        let source = Epochs::at_upgrade(&image, &source);
-        self.scanner.adopt_epochs(&source);
-        adopt_ranges(&source, &mut self.due);
-        if adopt_progress(&image, &source, &mut self.progress) { self.save().await } else { Ok(()) }
-    }
-
     async fn step(&mut self) -> Result<(), Stop> {
         let configuration = self.configuration()?;
-        self.adopt_epochs(&configuration.stream).await?;
 
         if self.progress.error.as_ref().is_some_and(|error| error.code == Code::SourceUnavailable) {
             self.check_source(&configuration.stream).await?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_aws::tags;
-use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging};
+use millrace_aws::{Call, Empty, Error, Response, Timestamp, allowance, paging};
 use millrace_aws_model::kinesis::{
     CreateStreamInput, DeleteStreamInput, DescribeLimitsOutput, DescribeStreamInput, DescribeStreamOutput,
     DescribeStreamSummaryInput, DescribeStreamSummaryOutput, EnhancedMetrics, ListStreamsInput, ListStreamsOutput,
@@ -66,6 +66,7 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     }
 
     let mut stream = new_stream(input)?;
+    stream.creator = allowance::creator(&kinesis.cluster.image(), &call);
     if kinesis.cluster.image().level(MILLRACE_VERSION) >= STREAM_CONSUMERS {
         stream.sequence_tag = Some(hash_key(name.as_bytes()) as u16);
     }
@@ -88,6 +89,8 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
         Some(kinesis.cluster.new_stream_topic(&name, layout.partitions, &configs, DEFAULT_RETENTION_MS).await?);
     let change =
         DocumentChange { create_topic, layout: Some(layout), ..cluster::put(&document_key(&name), ABSENT, &stream)? };
+    allowance::check_stream(&kinesis.cluster.image(), &change, stream.creator.as_deref())?;
+
     match kinesis.cluster.alter(vec![change]).await {
         Err(ClusterError::Conflict) => Err(Error::in_use(format!("Stream {name} already exists."))),
         result => result.map_err(Error::from).and_then(|()| call.reply(&Empty {})),

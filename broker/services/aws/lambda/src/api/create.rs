@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Error, Response, Timestamp};
+use millrace_aws::{Call, Error, Response, Timestamp, allowance};
 use millrace_aws_model::lambda::{
     AmazonManagedKafkaEventSourceConfig, CreateEventSourceMappingRequest, EventSourceMappingConfiguration,
     EventSourcePosition, UpdateEventSourceMappingRequest,
 };
 use millrace_client::admin::offsets::EARLIEST;
 use millrace_client::position::Position;
-use millrace_delivery::allowance;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{ClusterError, put};
 use millrace_kinesis::Shards;

@@ -1,8 +1,8 @@
 //! What the handlers share: errors, authorization, and reading and changing a mapping's document.
 
+use millrace_aws::allowance::{Allowance, RESERVE_DIVISOR};
 use millrace_aws::{Call, Error, check_name};
 use millrace_aws_model::Decode;
-use millrace_delivery::allowance::{Allowance, RESERVE_DIVISOR};
 use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
@@ -77,7 +77,7 @@ pub fn store(image: &Image, mapping: &Mapping, version: u64) -> Result<DocumentC
     let limit = MAX_TOTAL_BYTES + if bytes <= old_bytes + SMALL_CHANGE_BYTES { slack } else { 0 };
     let exceeds = (old_bytes == 0 && sizes.len() >= MAX_MAPPINGS) || (bytes > old_bytes && total > limit);
 
-    let allowance = Allowance { prefix: MAPPINGS, count: MAX_MAPPINGS, bytes: MAX_TOTAL_BYTES };
+    let allowance = Allowance { prefixes: &[MAPPINGS], count: MAX_MAPPINGS, bytes: MAX_TOTAL_BYTES };
     if exceeds && !allowance.has_reserve_for(image, &key, bytes, mapping.creator.as_deref()) {
         return Err(invalid(format!(
             "There can be {MAX_MAPPINGS} mappings, of {MAX_TOTAL_BYTES} bytes together; delete some."

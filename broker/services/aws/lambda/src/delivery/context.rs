@@ -11,7 +11,6 @@ use millrace_client::position::Position;
 use millrace_delivery::failure::{Failure, LastError};
 use millrace_delivery::function::{InvokeError, Slot};
 use millrace_delivery::key_order::KeyOrder;
-use millrace_delivery::positions::Epochs;
 use millrace_delivery::tenure::Tenure;
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::{load, parse};
@@ -19,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::idle::IdlePartitions;
-use crate::documents::{MAPPINGS, Mapping, Progress};
+use crate::documents::{AbandonedInvocation, MAPPINGS, Mapping, Progress};
 use crate::memory::Share;
 use crate::rules::Rules;
 use crate::service::{Lambda, Stats};
@@ -49,6 +48,8 @@ struct State {
     progress: Progress,
     /// The failures that stop a partition.
     blocked: BTreeMap<i32, Failure>,
+    /// The number of invocations without a response, by partition.
+    in_flight: BTreeMap<i32, usize>,
     /// Whether an invocation has succeeded since the last failure.
     has_recovered: bool,
     /// When the mapping last logged a loss of records.
@@ -84,7 +85,13 @@ impl Context {
             stats,
             shard_finished: Notify::new(),
             rules: Mutex::default(),
-            state: Mutex::new(State { progress, blocked: BTreeMap::new(), has_recovered: false, lost: None }),
+            state: Mutex::new(State {
+                progress,
+                blocked: BTreeMap::new(),
+                in_flight: BTreeMap::new(),
+                has_recovered: false,
+                lost: None,
+            }),
         }
     }
 
@@ -133,9 +140,37 @@ impl Context {
         self.tenure.handover.run_until_cancelled(wait).await
     }
 
-    pub async fn invoke(&self, slot: Slot<'_>, event: Vec<u8>) -> Result<Vec<u8>, InvokeError> {
+    pub async fn invoke(&self, partition: i32, slot: Slot<'_>, event: Vec<u8>) -> Result<Vec<u8>, InvokeError> {
         self.stats.invocations.fetch_add(1, Relaxed);
-        slot.invoke(event.into(), INVOCATION_TIMEOUT).await
+
+        *self.state.lock().in_flight.entry(partition).or_default() += 1;
+        let response = slot.invoke(event.into(), INVOCATION_TIMEOUT).await;
+        *self.state.lock().in_flight.entry(partition).or_default() -= 1;
+        response
+    }
+
+    /// Makes the next owner wait for the invocations in flight.
+    pub fn abandon_invocations(&self) {
+        let Ok(rules) = self.rules() else { return };
+        let deadline_ms = Timestamp::now().0 + INVOCATION_TIMEOUT.as_millis() as i64;
+        let invocation = AbandonedInvocation { deadline_ms, modified_ms: rules.mapping.modified_ms() };
+
+        let State { progress, in_flight, .. } = &mut *self.state.lock();
+        let running = in_flight.iter().filter(|(_, count)| **count > 0);
+        progress.abandoned.extend(running.map(|(partition, _)| (*partition, invocation)));
+    }
+
+    /// How much longer an invocation of a former owner may run.
+    pub fn abandoned_for(&self, partition: i32, rules: &Rules) -> Option<Duration> {
+        let abandoned = &mut self.state.lock().progress.abandoned;
+        let invocation = abandoned.get(&partition)?;
+
+        let left_ms = invocation.deadline_ms - Timestamp::now().0;
+        if left_ms <= 0 || invocation.modified_ms != rules.mapping.modified_ms() {
+            abandoned.remove(&partition);
+            return None;
+        }
+        Some(Duration::from_millis(left_ms.unsigned_abs()))
     }
 
     /// The offset from which a new owner would continue.
@@ -156,15 +191,6 @@ impl Context {
             partition,
             Position { offset: kept.offset.min(stored.offset), epoch: kept.epoch.or(stored.epoch) },
         );
-    }
-
-    /// Changes only a checkpoint without an epoch.
-    pub fn adopt_epoch(&self, partition: i32, epochs: &Epochs) {
-        let progress = &mut self.state.lock().progress;
-        let mut position = progress.position(partition);
-
-        epochs.fill(partition, &mut position.epoch);
-        progress.set_position(partition, position);
     }
 
     pub fn set_checkpoint(&self, partition: i32, offset: i64) {

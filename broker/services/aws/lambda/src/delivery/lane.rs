@@ -189,7 +189,7 @@ impl Pass<'_> {
     async fn invoke(&mut self, batch: &[&Record]) -> Result<Invoked, Failure> {
         let Some(slot) = self.cx.slot(self.rules).await else { return Ok(Invoked::Skipped) };
         let window = self.window.as_ref().map(|window| window.members(&self.origin.source_arn, false));
-        let accepted = match self.cx.invoke(slot, self.origin.event(batch, window)).await {
+        let accepted = match self.cx.invoke(self.origin.partition, slot, self.origin.event(batch, window)).await {
             Ok(body) => self.accepted(&body, batch),
             Err(InvokeError::Function(failure)) => Err(failure),
             Err(InvokeError::Request(failure)) => return Err(failure),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use millrace_aws::Timestamp;
 use millrace_client::Record;
+use millrace_client::admin::status_text::INVOCATION_ABANDONED;
 use millrace_client::position::Position;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::kpl;
@@ -13,7 +14,7 @@ use millrace_delivery::positions::truncated;
 use millrace_delivery::topic::Topic;
 use millrace_tasks::Backoff;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::context::Context;
 use super::gather::{Found, Gather, Gathered};
@@ -46,6 +47,8 @@ impl Reader {
 
     /// Returns at a handover, once no invocation is in flight.
     pub async fn run(mut self) {
+        self.cx.until_handover(self.wait_for_former_owner()).await;
+
         let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         while !self.cx.tenure.handover.is_cancelled() {
             let before = self.position();
@@ -63,6 +66,31 @@ impl Reader {
                 }
             }
         }
+    }
+
+    async fn wait_for_former_owner(&self) {
+        let mut images = self.cx.lambda.cluster.images();
+        if self.abandoned_for().is_none() {
+            return;
+        }
+
+        let why = format!(
+            "partition {} waits up to 16 minutes for an invocation that outlasted the stop of its broker; once that has \
+             ended, any update of the mapping resumes it",
+            self.partition
+        );
+        self.cx.block(self.partition, Failure::new(INVOCATION_ABANDONED, why));
+
+        while let Some(left) = self.abandoned_for() {
+            if let Ok(Err(_)) = timeout(left, images.changed()).await {
+                sleep(left).await;
+            }
+        }
+        self.cx.unblock(self.partition);
+    }
+
+    fn abandoned_for(&self) -> Option<Duration> {
+        self.cx.abandoned_for(self.partition, &*self.cx.rules().ok()?)
     }
 
     fn position(&self) -> i64 {
@@ -226,7 +254,7 @@ impl Reader {
     async fn close_window(&mut self, rules: &Rules) -> Result<(), Failure> {
         if let Some(window) = self.window.as_ref().filter(|window| window.has_state()) {
             let Some(slot) = self.cx.slot(rules).await else { return Ok(()) };
-            self.cx.invoke(slot, window.final_event(rules.mapping.source_arn())).await?;
+            self.cx.invoke(self.partition, slot, window.final_event(rules.mapping.source_arn())).await?;
             self.cx.succeeded(0);
         }
 

@@ -8,10 +8,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use millrace_client::admin::status_text::MappingCode;
 use millrace_delivery::failure::LastError;
-use millrace_delivery::positions::Epochs;
-use millrace_delivery::scheduler::{Deliveries, Service};
+use millrace_delivery::scheduler::{Deliveries, HANDOVER_TIMEOUT, Service};
 use millrace_delivery::tenure::{HANDOVER_WRITE_TIMEOUT, Owner, Tenure};
-use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::Cluster;
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
@@ -80,12 +78,10 @@ impl Service for Lambda {
 async fn run_readers(cx: &Arc<Context>) {
     let mut images = cx.lambda.cluster.images();
     let mut readers = JoinSet::new();
-    let mut has_epochs = false;
 
     loop {
         match cx.rules().and_then(|rules| cx.source(&rules)) {
             Ok(topic) => {
-                has_epochs = has_epochs || adopt_epochs(cx, &topic);
                 for partition in topic.partitions().skip(readers.len()) {
                     readers.spawn(Reader::new(cx.clone(), partition).run());
                 }
@@ -105,20 +101,14 @@ async fn run_readers(cx: &Arc<Context>) {
             () = cx.tenure.handover.cancelled() => break,
         }
     }
-    readers.join_all().await;
-}
 
-/// Gives the positions of an earlier release their epochs, also during an invocation. Returns false before the upgrade.
-fn adopt_epochs(cx: &Context, topic: &Topic) -> bool {
-    let image = topic.cluster.image();
-    let source = image.topic_by_id(&topic.id).filter(|_| image.level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS);
-    let Some(source) = source else { return false };
-
-    let epochs = Epochs::at_upgrade(&image, source);
-    for partition in topic.partitions() {
-        cx.adopt_epoch(partition, &epochs);
+    let has_ended = timeout(HANDOVER_TIMEOUT, readers.join_all()).await.is_ok();
+    if !has_ended {
+        tracing::warn!(mapping = cx.uuid, "a request is still in flight at the handover; the next owner repeats it");
+        if cx.lambda.cluster.image().level(MILLRACE_VERSION) >= CONFIRMED_POSITIONS {
+            cx.abandon_invocations();
+        }
     }
-    true
 }
 
 async fn poll_idle_partitions(cx: &Context) {

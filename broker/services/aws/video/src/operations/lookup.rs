@@ -1,6 +1,6 @@
 //! Finds the stream that a request names, and authorizes the request.
 
-use millrace_aws::{Call, Error, Location, check_name};
+use millrace_aws::{Call, Error, Location, allowance, check_name};
 use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
@@ -89,7 +89,10 @@ impl<'a> StreamRef<'a> {
         let mut retries = video.cluster.retries();
         loop {
             let view = self.authorize(video, call, operation).await?;
-            match video.cluster.alter(vec![edit(&view)?]).await {
+            let change = edit(&view)?;
+            allowance::check_stream(&video.cluster.image(), &change, view.stream.creator.as_deref())?;
+
+            match video.cluster.alter(vec![change]).await {
                 Err(ClusterError::Conflict) if retries.wait().await => {}
                 result => return Ok(result.map(|()| view)?),
             }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, Volumes, paging};
+use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, Volumes, allowance, paging};
 use millrace_aws_model::video::{
     ApiName, CreateStreamInput, CreateStreamOutput, DeleteStreamInput, DescribeStreamInput, DescribeStreamOutput,
     GetDataEndpointInput, GetDataEndpointOutput, ListStreamsInput, ListStreamsOutput, Status, StreamInfo,
@@ -88,16 +88,16 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         tags: Tags::new(),
         data_key,
         kms_key_id,
+        creator: allowance::creator(&video.cluster.image(), &call),
     };
     tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
     call.charge_partitions(PARTITIONS as usize)?;
 
     let create_topic = Some(new_topic(&video, name, hours).await?);
-    match video
-        .cluster
-        .alter(vec![DocumentChange { create_topic, ..cluster::put(&document_key(name), ABSENT, &stream)? }])
-        .await
-    {
+    let change = DocumentChange { create_topic, ..cluster::put(&document_key(name), ABSENT, &stream)? };
+    allowance::check_stream(&video.cluster.image(), &change, stream.creator.as_deref())?;
+
+    match video.cluster.alter(vec![change]).await {
         Err(ClusterError::Conflict) => return Err(Error::in_use(format!("Stream {name} already exists."))),
         result => result?,
     }
