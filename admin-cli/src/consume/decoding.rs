@@ -1,16 +1,20 @@
 //! Replaces the keys and values of consumed records with their text.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use millrace_client::consumer::PartitionRecords;
+use millrace_client::estimated_size;
 use millrace_formats::{Decoder, Field, Format, Part, SchemaSource};
 
 use crate::connection::ConnectionOptions;
 use crate::error::Error;
 use crate::output::warn;
+
+/// A few bytes can decode to megabytes, so the records after this much text wait until it is printed.
+const MAX_TEXT_BYTES: usize = 4 << 20;
 
 fn format() -> impl TypedValueParser<Value = Format> {
     PossibleValuesParser::new(Format::ALL.map(Format::name)).map(|name| Format::named(&name).unwrap_or_default())
@@ -54,8 +58,27 @@ impl DecodeOptions {
 
 impl Decoding {
     /// Decodes up to `limit` records. At the first that fails, it removes the rest and returns the error.
-    pub async fn apply(&mut self, portion: &mut PartitionRecords, limit: usize) -> Result<(), Error> {
+    /// The records that must wait go to the front of `queue`.
+    pub async fn apply(
+        &mut self,
+        portion: &mut PartitionRecords,
+        queue: &mut VecDeque<PartitionRecords>,
+        limit: usize,
+    ) -> Result<(), Error> {
+        let mut bytes = 0;
         for index in 0..portion.records.len().min(limit) {
+            if bytes > MAX_TEXT_BYTES {
+                let records = portion.records.split_off(index);
+                let next_offset = std::mem::replace(&mut portion.next_offset, records[0].offset);
+                queue.push_front(PartitionRecords {
+                    partition: portion.partition.clone(),
+                    records,
+                    next_offset,
+                    ..*portion
+                });
+                break;
+            }
+
             if let Err(why) = self.replace(portion, index).await {
                 let (topic, partition) = &portion.partition;
                 portion.next_offset = portion.records[index].offset;
@@ -67,6 +90,7 @@ impl Decoding {
                     "Check the format and schema.registry.url; the format hex prints any record.",
                 ));
             }
+            bytes += estimated_size(&portion.records[index]);
         }
         Ok(())
     }

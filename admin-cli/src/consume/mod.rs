@@ -3,7 +3,7 @@
 mod decoding;
 mod printer;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
 use std::time::Duration;
 
@@ -161,8 +161,9 @@ impl Consume {
                 return Ok(());
             };
 
-            for mut portion in portions {
-                let decoded = printer.decode(&mut portion).await;
+            let mut portions = VecDeque::from(portions);
+            while let Some(mut portion) = portions.pop_front() {
+                let decoded = printer.decode(&mut portion, &mut portions).await;
                 if printer.print(&portion)?.is_some() {
                     return Ok(());
                 }
@@ -303,35 +304,36 @@ impl GroupConsumer {
 
         loop {
             tokio::select! {
-                biased;
-                () = self.stop.asked() => return Ok(StopReason::Stopped),
-                () = &mut unread => return Ok(StopReason::Done),
-                () = idle.expired() => return Ok(StopReason::Done),
-                _ = beat.tick() => {
-                    let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
-                    if !stays {
-                        return Ok(StopReason::Rebalance);
-                    }
-                    printed.clear();
-                }
-                // A member without partitions waits for another member to leave.
-                portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
-                    let Some(portions) = portions? else {
-                        report_blocked(&reader);
-                        return Ok(StopReason::Done);
-                    };
-                    for mut portion in portions {
-                        let decoded = self.printer.decode(&mut portion).await;
-                        let end = self.printer.print(&portion)?;
-                        idle.record(&portion);
-                        printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
-                        if end.is_some() {
-                            return Ok(StopReason::Done);
+                            biased;
+                            () = self.stop.asked() => return Ok(StopReason::Stopped),
+                            () = &mut unread => return Ok(StopReason::Done),
+                            () = idle.expired() => return Ok(StopReason::Done),
+                            _ = beat.tick() => {
+                                let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
+                                if !stays {
+                                    return Ok(StopReason::Rebalance);
+                                }
+                                printed.clear();
+                            }
+                            // A member without partitions waits for another member to leave.
+                            portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
+                                let Some(portions) = portions? else {
+                                    report_blocked(&reader);
+                                    return Ok(StopReason::Done);
+                                };
+                                let mut portions = VecDeque::from(portions);
+            while let Some(mut portion) = portions.pop_front() {
+                                    let decoded = self.printer.decode(&mut portion, &mut portions).await;
+                                    let end = self.printer.print(&portion)?;
+                                    idle.record(&portion);
+                                    printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
+                                    if end.is_some() {
+                                        return Ok(StopReason::Done);
+                                    }
+                                    decoded?;
+                                }
+                            }
                         }
-                        decoded?;
-                    }
-                }
-            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Prints consumed records.
 
+use std::collections::VecDeque;
 use std::io::Write as _;
 
 use bytes::Bytes;
@@ -79,9 +80,13 @@ impl PrintOptions {
 
 impl Printer {
     /// Prepares the records for [`Printer::print`]. After an error, `portion` ends before the record that failed.
-    pub async fn decode(&mut self, portion: &mut PartitionRecords) -> Result<(), Error> {
+    pub async fn decode(
+        &mut self,
+        portion: &mut PartitionRecords,
+        queue: &mut VecDeque<PartitionRecords>,
+    ) -> Result<(), Error> {
         let Some(decoding) = &mut self.decoding else { return Ok(()) };
-        decoding.apply(portion, usize::try_from(self.left).unwrap_or(usize::MAX)).await
+        decoding.apply(portion, queue, usize::try_from(self.left).unwrap_or(usize::MAX)).await
     }
 
     /// Prints records. If printing should stop, returns the offset after the last printed one.

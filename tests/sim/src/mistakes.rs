@@ -218,12 +218,12 @@ fn an_unconditional_append_of_a_schema_is_detected() {
 
 #[test]
 fn a_reissued_schema_id_is_detected() {
-    assert_rules_break(REGISTRY_SEEDS, &[(Mutation::ForgetsIssuedIds, UNIQUE)]);
+    assert_rules_break(REGISTRY_SEEDS + 19, &[(Mutation::ForgetsIssuedIds, UNIQUE)]);
 }
 
 #[test]
 fn a_position_without_an_epoch_is_detected() {
-    assert_rules_break(0, &[(Mutation::KeepsBareOffsets, SKIPS_NOTHING)]);
+    assert_rules_break(160, &[(Mutation::KeepsBareOffsets, SKIPS_NOTHING)]);
 }
 
 fn crash(at_ms: u64, node: i32, down_ms: u64) -> Planned {

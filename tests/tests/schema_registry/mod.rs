@@ -208,6 +208,11 @@ fn the_command_manages_schemas_and_converts_records() -> Result<()> {
 }
 
 #[test]
+fn a_stored_record_keeps_its_meaning() -> Result<()> {
+    python(1, "test_meaning", identity)
+}
+
+#[test]
 fn json_and_records_convert_without_loss() -> Result<()> {
     python(1, "test_exact", identity)
 }

@@ -66,6 +66,24 @@ def test_json_schema_beside_plain_json():
     ]
 
 
+def test_no_decimal_is_inferred_as_a_double():
+    price = {"type": "bytes", "logicalType": "decimal", "precision": 19, "scale": 2}
+    stored = b"\x10" + (1234567890123456789).to_bytes(8, "big")
+    wide = register("wide-value", record("Wide", field("price", price), *(field(f"n{it}") for it in range(1000))))
+    prices = register("prices", {"type": "map", "values": price})
+
+    values = [framed(wide, stored + bytes(1000)), framed(prices, b"\x02\x02a" + stored + b"\0")]
+    table = deliver("wide", [{"value": value} for value in values], failed=1)
+    assert table["price"].to_pylist() == [Decimal("12345678901234567.89")]
+
+
+def test_a_protobuf_float_between_two_spellings():
+    number = register("tie-value", 'syntax = "proto3"; message M { float it = 1; }', "PROTOBUF")
+    assert deliver("tie", [{"value": framed(number, bytes.fromhex("00 0d 08000048"))}]).to_pylist() == [
+        {"it": 131072.125}
+    ]
+
+
 def test_a_union_of_numbers_is_one_column():
     number = register("numbers-value", record("Numbers", field("n", ["int", "long"])))
     table = deliver("numbers", [{"value": framed(number, payload)} for payload in (b"\x00\x02", b"\x02\x04")])

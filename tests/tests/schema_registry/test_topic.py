@@ -127,15 +127,16 @@ def test_a_client_cannot_overwrite_a_version():
         schema("z", 1, 6, schema=json.dumps(record("Other"))),
         {**schema("z", 2, 2), "value": "Other"},
         schema("z", 3, 3, references=[reference]),
+        schema("z", 4, 4, schema=record("Other")),
     ]
-    produce("_schemas", [schema("z", number, number) for number in (1, 2, 3)])
+    produce("_schemas", [schema("z", number, number) for number in (1, 2, 3, 4)])
     before = ok("GET", "/schemas?subjectPrefix=z")
 
     produce("_schemas", overwrites)
     wait_for("the compaction", is_compacted)
     restart()
     assert [it["guid"] for it in ok("GET", "/schemas?subjectPrefix=z")] == [it["guid"] for it in before]
-    assert len(before) == 3
+    assert len(before) == 4
 
 
 def test_a_migrated_id_reaches_the_metadata():
@@ -152,6 +153,7 @@ def without_a_registry_the_topic_is_ordinary():
     assert not any(produce("old", [schema("a", 1, 7, schema='"int"')]))
     removed = schema("b", 1, 8, deleted=False)
     assert not any(produce("old", [schema("a", 1, 7, deleted=False), removed, {**removed, "value": None}]))
+    assert not any(produce("old", [schema("skipped", 1, 7, schema='"long"')]))
 
     assert millrace("topic", "create", "_schemas", "--partitions", "1", "-c", "cleanup.policy=compact").returncode == 0
     exported = millrace("consume", "old", "--format", "json").stdout
@@ -169,3 +171,8 @@ def again_the_registry_has_the_migrated_records_and_issues_no_id_twice():
     assert millrace("topic", "alter", "_schemas", "-c", "cleanup.policy=compact", "--yes").returncode == 0
     wait_for("the marker", lambda: any(b"__FIXED_IDS" in it.key() for it in read("_schemas")))
     assert register("c", record("C")) == 51
+
+    def last_of_skipped():
+        return [it.value() for it in read("_schemas") if b'"skipped"' in it.key()][-1]
+
+    wait_for("the tombstone of the record that could take the id", lambda: last_of_skipped() is None)

@@ -10,7 +10,7 @@ use crate::json::{Json, Members};
 use crate::plain::Format;
 use crate::schema::Schema;
 use crate::shape::{AMBIGUOUS, Shape, UNKNOWN};
-use crate::source::SchemaKind;
+use crate::source::{SchemaKind, Style};
 
 /// A schema adds no columns if all of them would then exceed this size. Each field counts with its name.
 const MAX_BYTES: usize = 256 << 10;
@@ -29,7 +29,8 @@ impl Columns {
         &self.fields
     }
 
-    /// Adds the schema of a record. Returns false if it is not loaded, or would make the columns too many.
+    /// Adds the schema of a record. Returns false if it is not loaded, would make the columns too many, or has
+    /// decimals and no columns.
     pub fn add(&mut self, decoder: &Decoder, field: Field<'_>) -> bool {
         let (Some(id), Ok(schema)) = (field.schema_id(), decoder.schema(field)) else { return false };
         let payload = field.payload();
@@ -38,16 +39,19 @@ impl Columns {
             return *fitted;
         }
 
-        let fits = self.add_shape(schema.shape(Some(&payload)));
+        let fits = match schema.shape(Some(&payload)) {
+            shape @ Shape::Record(_) => self.add_shape(shape),
+            _ => !has_decimal(&schema),
+        };
         self.seen.insert(key, fits);
         fits
     }
 
-    /// After [`Columns::add`], adds the members with which the decoder labels that record. One that it cannot decode has none.
+    /// After [`Columns::add`], adds that record's labels and Protobuf extensions. One that cannot be decoded has none.
     pub fn add_labels(&mut self, decoder: &Decoder, field: Field<'_>) {
         if decoder.schema(field).is_ok_and(|schema| schema.kind() == SchemaKind::Protobuf)
             && let Ok(decoded) = decoder.decode(field, Format::Schema)
-            && decoded.text.contains("\"@")
+            && (decoded.text.contains("\"@") || decoded.text.contains("\"["))
             && let Ok(Json::Object(members)) = Json::parse(&decoded.text)
         {
             label_record(&mut self.fields, &members);
@@ -70,11 +74,18 @@ impl Columns {
     }
 }
 
+fn has_decimal(schema: &Schema) -> bool {
+    schema.kind() == SchemaKind::Avro
+        && schema.print(Style::Resolved).map_or(true, |text| text.contains(r#""logicalType":"decimal""#))
+}
+
 fn label_record(fields: &mut IndexMap<String, Shape>, members: &Members) {
     for (name, value) in members {
         match fields.get_mut(name) {
             Some(shape) => label_value(shape, value),
-            None if [AMBIGUOUS, UNKNOWN].contains(&name.as_str()) => _ = fields.insert(name.clone(), Shape::Any),
+            None if [AMBIGUOUS, UNKNOWN].contains(&name.as_str()) || name.starts_with('[') => {
+                _ = fields.insert(name.clone(), Shape::Any)
+            }
             None => {}
         }
     }

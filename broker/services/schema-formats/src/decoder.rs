@@ -124,10 +124,12 @@ pub struct Decoder {
     limits_expansion: bool,
 }
 
+type Lookups = HashMap<SchemaId, Result<Arc<Fetched>, LookupError>>;
+
 #[derive(Default)]
 struct Cache {
-    /// By topic, because each context has its own ids.
-    schemas: HashMap<String, HashMap<SchemaId, Result<Arc<Fetched>, LookupError>>>,
+    /// By part and topic, because each context has its own ids.
+    schemas: [HashMap<String, Lookups>; 2],
     ids: usize,
     bytes: usize,
     guesses: usize,
@@ -187,7 +189,7 @@ impl Decoder {
     }
 
     fn missing_type(&self, field: Field<'_>, id: SchemaId) -> Option<String> {
-        self.cached(field.topic, id)?.ok().filter(|fetched| fetched.has_any)?;
+        self.cached(field, id)?.ok().filter(|fetched| fetched.has_any)?;
         self.packed_types.next_missing(field.bytes)
     }
 
@@ -198,7 +200,7 @@ impl Decoder {
         id: SchemaId,
         is_guess: bool,
     ) -> Result<(), LookupError> {
-        if self.cached(field.topic, id).is_some()
+        if self.cached(field, id).is_some()
             || millrace_metadata::names::is_internal(field.topic)
             || (is_guess && self.cache.lock().guesses >= MAX_GUESSES)
         {
@@ -220,19 +222,17 @@ impl Decoder {
         cache.ids += 1;
         cache.bytes += bytes;
         cache.guesses += usize::from(is_guess && schema.is_err());
-        cache.schemas.entry(field.topic.to_owned()).or_default().insert(id, schema);
+        cache.schemas[field.part as usize].entry(field.topic.to_owned()).or_default().insert(id, schema);
         Ok(())
     }
 
     /// Whether the registry has been asked for all that the field needs.
     pub fn is_loaded(&self, field: Field<'_>) -> bool {
-        field
-            .schema_id()
-            .is_some_and(|id| self.cached(field.topic, id).is_some() && self.missing_type(field, id).is_none())
+        field.schema_id().is_some_and(|id| self.cached(field, id).is_some() && self.missing_type(field, id).is_none())
     }
 
-    fn cached(&self, topic: &str, id: SchemaId) -> Option<Result<Arc<Fetched>, LookupError>> {
-        self.cache.lock().schemas.get(topic)?.get(&id).cloned()
+    fn cached(&self, field: Field<'_>, id: SchemaId) -> Option<Result<Arc<Fetched>, LookupError>> {
+        self.cache.lock().schemas[field.part as usize].get(field.topic)?.get(&id).cloned()
     }
 
     /// The field's schema, from an earlier [`Decoder::load`]. The first call parses it, which can take a second.
@@ -242,7 +242,7 @@ impl Decoder {
     pub fn schema(&self, field: Field<'_>) -> Result<Arc<Schema>, DataError> {
         let id = field.schema_id().ok_or_else(|| DataError(format!("the {} has no schema id", field.part.name())))?;
         let fetched = match &self.source {
-            Ok(_) => match self.cached(field.topic, id) {
+            Ok(_) => match self.cached(field, id) {
                 Some(cached) => cached.map_err(|error| error.to_string()),
                 None => Err("the schema was not fetched".to_owned()),
             },
@@ -268,15 +268,15 @@ impl Decoder {
                 Ok(decoded) => Ok(decoded),
                 Err(error) => {
                     let is_framed =
-                        field.schema_id().is_some_and(|id| !field.may_be_integer() || self.may_exist(field.topic, id));
+                        field.schema_id().is_some_and(|id| !field.may_be_integer() || self.may_exist(field, id));
                     Ok(Decoded { problem: is_framed.then_some(error.0), ..self.decode(field, guess(field.bytes))? })
                 }
             },
         }
     }
 
-    fn may_exist(&self, topic: &str, id: SchemaId) -> bool {
-        self.cached(topic, id).is_some_and(|cached| !matches!(cached, Err(LookupError::NotFound(_))))
+    fn may_exist(&self, field: Field<'_>, id: SchemaId) -> bool {
+        self.cached(field, id).is_some_and(|cached| !matches!(cached, Err(LookupError::NotFound(_))))
     }
 
     fn with_schema(&self, field: Field<'_>) -> Result<Decoded, DataError> {

@@ -25,6 +25,7 @@ pub use decoder::{Decoded, Decoder, Field, LookupError, SchemaSource};
 pub use encoder::Encoder;
 pub use error::{DataError, SchemaError};
 pub use millrace_records::schema_id::{Part, SchemaId};
+pub use numbers::holds as float_holds;
 pub use plain::{Format, hex, hex_dump, is_text, parse_hex};
 pub use schema::Schema;
 pub use shape::Shape;

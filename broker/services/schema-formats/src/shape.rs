@@ -107,7 +107,8 @@ impl<K: PartialEq> ShapeBuilder<K> {
         fields: impl ExactSizeIterator<Item = (String, T)>,
         mut build: impl FnMut(&mut Self, T) -> Shape,
     ) -> Shape {
-        if fields.len() == 0 || self.fields + fields.len() > MAX_FIELDS || self.open_records.contains(&key) {
+        let is_too_wide = self.depth > 0 && self.fields + fields.len() > MAX_FIELDS;
+        if fields.len() == 0 || is_too_wide || self.open_records.contains(&key) {
             return Shape::Any;
         }
 

@@ -1,14 +1,19 @@
 //! Decodes the keys and values of one topic for one request.
 
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use millrace_client::Record;
 use millrace_formats::{Decoder, Field, Format, Part, SchemaSource};
 use millrace_metadata::names::is_internal;
 use millrace_registry::client::Client;
+use parking_lot::Mutex;
 
-use super::format::{Shown, escape_in_json, show};
+use super::format::{Shown, escape_in_json, show, show_plain};
 use crate::params::Params;
+
+/// After this time, a page shows its further records as they are stored.
+const MAX_DECODING_TIME: Duration = Duration::from_secs(5);
 
 pub struct Reading<'a> {
     topic: &'a str,
@@ -17,6 +22,7 @@ pub struct Reading<'a> {
     value: Format,
     /// Set by the first failure, so that a page waits for an unavailable registry once.
     unavailable: OnceLock<String>,
+    decoding_time: Mutex<Duration>,
 }
 
 impl<'a> Reading<'a> {
@@ -28,7 +34,14 @@ impl<'a> Reading<'a> {
 
         let decoder =
             Decoder::new(registry.map(|client| Arc::new(client) as Arc<dyn SchemaSource>)).with_limited_expansion();
-        Reading { topic, decoder, key: key.unwrap_or_default(), value, unavailable: Default::default() }
+        Reading {
+            topic,
+            decoder,
+            key: key.unwrap_or_default(),
+            value,
+            unavailable: Default::default(),
+            decoding_time: Mutex::default(),
+        }
     }
 
     pub fn format(&self, part: Part) -> Format {
@@ -54,7 +67,16 @@ impl<'a> Reading<'a> {
 
     /// `None` for null.
     pub fn show(&self, record: &Record, part: Part, limit: usize) -> Option<Shown> {
-        let shown = show(&self.decoder, Field::of(self.topic, record, part)?, self.format(part), limit);
+        let field = Field::of(self.topic, record, part)?;
+        if field.schema_id().is_some() && *self.decoding_time.lock() > MAX_DECODING_TIME {
+            let problem = format!("the page has decoded for {MAX_DECODING_TIME:?}; open the record to decode it");
+            return Some(Shown { problem: Some(problem), ..show_plain(field.bytes, Format::Hex, limit) });
+        }
+
+        let started = Instant::now();
+        let shown = show(&self.decoder, field, self.format(part), limit);
+        *self.decoding_time.lock() += started.elapsed();
+
         let problem = shown.problem.map(|own| self.unavailable.get().cloned().unwrap_or(own));
         Some(Shown { problem, ..shown })
     }

@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::request::Request;
 use super::responses::{Body, formatted, json, stored};
 use super::subjects::with_prefix;
+use crate::decide::are_equivalent;
 use crate::error::{Code, RegistryError, Result};
 use crate::messages::{ContextId, SchemaResponse, SubjectVersion};
 use crate::model::Guid;
@@ -97,6 +98,18 @@ fn readable<'a>(
     Err(denied.map_or_else(|| not_found(&request.parts[0]), |version| request.rights.deny_schema(version)))
 }
 
+fn require_one_meaning(request: &Request, state: &State, candidates: &[&Arc<Version>]) -> Result<()> {
+    if candidates.windows(2).all(|pair| are_equivalent(state, pair[0], pair[1])) {
+        return Ok(());
+    }
+
+    readable(request, state, candidates.iter().copied())?;
+    Err(RegistryError::not_permitted(format!(
+        "Schema {} differs between contexts; add /contexts/NAME to the registry's URL.",
+        request.parts[0]
+    )))
+}
+
 /// The parameter `subject` selects the context. A subject without one may be in any context.
 fn find_by_id<'a>(request: &Request, state: &'a State) -> Result<&'a Arc<Version>> {
     let id: i32 = request.parts[0].parse().map_err(|_| not_found(&request.parts[0]))?;
@@ -104,9 +117,15 @@ fn find_by_id<'a>(request: &Request, state: &'a State) -> Result<&'a Arc<Version
     let (context, name) = subject::split(&wanted);
 
     let in_context = |context| state.versions(&qualify(context, name)).rev().find(|version| version.id == id);
-    let mut contexts =
-        state.contexts().take(if context == DEFAULT_CONTEXT && !name.is_empty() { usize::MAX } else { 0 });
-    let exact = in_context(context).or_else(|| contexts.find_map(in_context));
+    let contexts = state.contexts().take(if context == DEFAULT_CONTEXT && !name.is_empty() { usize::MAX } else { 0 });
+    let exact = match in_context(context) {
+        Some(version) => Some(version),
+        None => {
+            let candidates: Vec<_> = contexts.filter_map(in_context).collect();
+            require_one_meaning(request, state, &candidates)?;
+            candidates.first().copied()
+        }
+    };
 
     let context = exact.map_or(context, |version| context_of(&version.subject));
     readable(request, state, exact.into_iter().chain(state.holders(context, id)))
@@ -148,12 +167,30 @@ fn guid_holders<'a>(request: &Request, state: &'a State) -> impl Iterator<Item =
 
 /// The references are qualified, because the response names no subject that gives their context.
 pub fn by_guid(request: &Request, state: &State) -> Result<Body> {
-    let version = readable(request, state, guid_holders(request, state))?;
+    let wanted = state.resolve_alias(qualify(&request.context, request.text("subject").unwrap_or_default()));
+    let (context, name) = subject::split(&wanted);
+
+    // A GUID covers the names of references, and not their content.
+    let all: Vec<_> = guid_holders(request, state).collect();
+    let mut candidates = all.clone();
+    prefer(&mut candidates, |it| context != DEFAULT_CONTEXT && context_of(&it.subject) == context);
+    prefer(&mut candidates, |it| subject::split(&it.subject).1 == name);
+    prefer(&mut candidates, |it| *it.subject == wanted);
+    require_one_meaning(request, state, &candidates)?;
+
+    let version = readable(request, state, all.into_iter().filter(|it| are_equivalent(state, candidates[0], it)))?;
     let mut response = SchemaResponse { subject: None, version: None, id: None, ..formatted(request, state, version)? };
     for reference in &mut response.references {
         reference.subject = qualify(context_of(&version.subject), &reference.subject);
     }
     json(&response)
+}
+
+/// Keeps all candidates if none is preferred.
+fn prefer(candidates: &mut Vec<&Arc<Version>>, is_preferred: impl Fn(&Version) -> bool) {
+    if candidates.iter().any(|it| is_preferred(it)) {
+        candidates.retain(|it| is_preferred(it));
+    }
 }
 
 pub fn ids_by_guid(request: &Request, state: &State) -> Result<Body> {

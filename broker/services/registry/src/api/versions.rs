@@ -42,7 +42,12 @@ fn find<'a>(request: &Request, state: &'a State, with_deleted: bool) -> Result<&
     let subject = request.subject(state);
     let number = request.version()?;
 
-    let found = in_any_context(state, &subject).find_map(|name| select(state, &name, number, with_deleted));
+    // Clients fetch references here, so an alias or another context would change what the referring id means.
+    let found = if number.is_some_and(|number| state.is_referenced(&request.scope(), number)) {
+        select(state, &request.scope(), number, with_deleted)
+    } else {
+        in_any_context(state, &subject).find_map(|name| select(state, &name, number, with_deleted))
+    };
     let readable = found.filter(|version| request.rights.may_read(state, version));
     readable.ok_or_else(|| nothing_in(request, state, &subject, not_found(number)))
 }

@@ -98,7 +98,7 @@ impl Client {
             SchemaId::Number(id) => {
                 Ok(SchemaResponse { id: Some(id), ..self.get(format!("/schemas/ids/{id}{query}")).await? })
             }
-            SchemaId::Guid(guid) => self.get(format!("/schemas/guids/{}", uuid::Uuid::from_bytes(guid))).await,
+            SchemaId::Guid(guid) => self.get(format!("/schemas/guids/{}{query}", uuid::Uuid::from_bytes(guid))).await,
         }
     }
 

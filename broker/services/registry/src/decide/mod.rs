@@ -15,4 +15,5 @@ pub(crate) use compatibility::reasons;
 pub use delete::{Deletion, delete_context, delete_subject, delete_version};
 pub use register::register;
 pub use settings::{delete_config, delete_mode, set_config, set_mode};
+pub(crate) use sources::are_equivalent;
 pub(crate) use sources::{derive, parse, referenced};

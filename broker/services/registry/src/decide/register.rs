@@ -49,6 +49,7 @@ pub fn register(
         Some(last) => last.number.checked_add(1),
         None => Some(1),
     };
+    let next = next.and_then(|next| (next..=i32::MAX).find(|number| !state.is_referenced(subject, *number)));
     let next = next.ok_or_else(|| RegistryError::not_permitted("The subject has no version number left."))?;
 
     let version = match (mode, id) {

@@ -37,6 +37,20 @@ pub fn parse(
     Schema::parse(&source, checks)
 }
 
+/// Whether both decode records alike. Equal references can name other schemas in another context.
+pub(crate) fn are_equivalent(state: &State, one: &Version, other: &Version) -> bool {
+    one.definition.has_schema_of(&other.definition)
+        && (context_of(&one.subject) == context_of(&other.subject)
+            || referenced_texts(state, one) == referenced_texts(state, other))
+}
+
+/// `None` if a reference is missing.
+fn referenced_texts(state: &State, version: &Version) -> Option<Vec<Arc<str>>> {
+    let mut documents = Vec::new();
+    add_references(state, &version.subject, &version.definition, &mut HashSet::new(), &mut documents).ok()?;
+    Some(documents.into_iter().map(|document| document.text).collect())
+}
+
 /// Of several references with one name, the first counts.
 fn add_references<'a>(
     state: &'a State,

@@ -50,12 +50,12 @@ impl State {
     }
 
     pub(crate) fn has_conflicts(&self) -> bool {
-        !self.conflicts.is_empty()
+        self.has_fixed_ids && !self.conflicts.is_empty()
     }
 
     /// Overwrites one skipped record. Compaction would otherwise keep it in place of the one that defines the id.
     pub(crate) fn resolve_conflict(&self) -> Vec<Entry> {
-        let Some((subject, number)) = self.conflicts.first() else { return Vec::new() };
+        let Some((subject, number)) = self.conflicts.first().filter(|_| self.has_fixed_ids) else { return Vec::new() };
 
         let mut entries = vec![Entry::Tombstone(Key::Schema { subject: subject.clone(), version: *number })];
         entries.extend(self.version(subject, *number).map(|kept| Entry::Schema(Box::new(Version::clone(kept)))));

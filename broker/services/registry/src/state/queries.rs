@@ -61,6 +61,13 @@ impl State {
         self.referrers.range(first..=last).map(|(_, referrer)| referrer)
     }
 
+    /// Also true if a client has deleted the referenced version.
+    pub(crate) fn is_referenced(&self, subject: &str, number: i32) -> bool {
+        let first = (subject.to_owned(), number, i64::MIN);
+        let last = (subject.to_owned(), number, i64::MAX);
+        self.referrers.range(first..=last).next().is_some()
+    }
+
     /// The default one first.
     pub fn contexts(&self) -> impl Iterator<Item = &str> {
         let listed = self.contexts.iter().filter(|(name, context)| context.is_listed && *name != DEFAULT_CONTEXT);

@@ -29,7 +29,7 @@ pub struct State {
     /// Of the last applied record.
     last_offset: i64,
     pub(super) version_count: usize,
-    /// The subjects and versions that the registry must write again, because a client has overwritten their keys.
+    /// The subjects and versions that the registry must write again. Compaction could otherwise change the state.
     pub(super) conflicts: Set<(String, i32)>,
     /// New ids are above it, in every context.
     pub(super) id_floor: i32,
@@ -77,7 +77,7 @@ impl State {
             _ => None,
         };
         let entry = Entry::decode(key, value);
-        if let (Some(name), None | Some(Entry::Tombstone(_))) = (overwritten, &entry) {
+        if let Some(name) = overwritten.filter(|_| !matches!(entry, Some(Entry::Schema(_)))) {
             self.conflicts.insert_mut(name);
         }
 
@@ -167,9 +167,10 @@ impl State {
 
         if let Some(other) = conflict.filter(|other| other.definition.text != version.definition.text).cloned() {
             if seq.is_none() {
-                return warn_of_conflict(&version);
+                return self.skip(&version);
             }
             self.remove(&other.subject, other.number);
+            self.conflicts.insert_mut((other.subject.to_string(), other.number));
         }
         self.insert(version);
     }
@@ -189,7 +190,15 @@ impl State {
         if let Some(holder) = replaced.filter(|holder| version.is_deleted && holder.id == version.id) {
             self.insert(holder.deleted());
         }
-        warn_of_conflict(&version);
+        self.skip(&version);
+    }
+
+    fn skip(&mut self, version: &Version) {
+        tracing::warn!(
+            offset = version.offset,
+            id = version.id,
+            "skipped a record of _schemas that would change an id"
+        );
         self.conflicts.insert_mut((version.subject.to_string(), version.number));
     }
 
@@ -246,10 +255,6 @@ impl State {
             update(context);
         }
     }
-}
-
-fn warn_of_conflict(version: &Version) {
-    tracing::warn!(offset = version.offset, id = version.id, "skipped a record of _schemas that would change an id");
 }
 
 fn referrer_keys(version: &Version) -> impl Iterator<Item = (String, i32, i64)> {

@@ -25,14 +25,17 @@ struct IssuedIds {
     totals: IdTotals,
     /// New ids are above it.
     floor: i32,
+    /// The offset of that append. Once the log has passed it, a missing id is lost.
+    #[serde(default)]
+    offset: i64,
 }
 
 impl IssuedIds {
-    /// For a log with these totals.
-    fn under(self, leadership: Leadership, found: IdTotals) -> IssuedIds {
+    /// For a log with these totals and this end offset.
+    fn under(self, leadership: Leadership, found: IdTotals, end: i64) -> IssuedIds {
         let topic = leadership.topic.to_string();
         let epoch = leadership.epoch;
-        if self.topic == topic && self.epoch == epoch {
+        if self.topic == topic && self.epoch == epoch && end <= self.offset {
             return self;
         }
 
@@ -45,7 +48,7 @@ impl IssuedIds {
         } else {
             self.floor
         };
-        IssuedIds { topic, epoch, totals: IdTotals { highest, ..found }, floor }
+        IssuedIds { topic, epoch, totals: IdTotals { highest, ..found }, floor, offset: end }
     }
 }
 
@@ -56,7 +59,7 @@ fn current(image: &Image, snapshot: &Snapshot) -> Result<Option<(IssuedIds, u64)
     };
 
     let (stored, version) = load(image, REGISTRY_KEY_PREFIX, NAME)?.unwrap_or((IssuedIds::default(), ABSENT));
-    Ok(Some((stored.under(leadership, snapshot.state.id_totals(&[])), version)))
+    Ok(Some((stored.under(leadership, snapshot.state.id_totals(&[]), snapshot.end), version)))
 }
 
 /// A new id must be above it. It is 0 until the topic loses an id or is rolled back.
@@ -113,9 +116,9 @@ mod tests {
     fn only_a_loss_or_a_rollback_raises_the_floor() {
         let topic = TopicId::from_random([1; 16]);
         let totals = IdTotals { highest: 9, sum: 12 };
-        let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, floor: 0 };
+        let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, floor: 0, offset: 20 };
         let floor =
-            |topic, epoch, sum| stored.clone().under(Leadership { topic, epoch }, IdTotals { sum, ..totals }).floor;
+            |topic, epoch, sum| stored.clone().under(Leadership { topic, epoch }, IdTotals { sum, ..totals }, 20).floor;
 
         assert_eq!(floor(topic, 3, 11), 0, "an append is in flight");
         assert_eq!(floor(topic, 4, 12), 0, "a clean election");
@@ -123,5 +126,8 @@ mod tests {
         assert_eq!(floor(TopicId::from_random([2; 16]), 0, 12), 9, "a new topic");
         assert_eq!(floor(topic, 50_003, 12), 50_009, "a restore");
         assert_eq!(floor(topic, 50_103, 12), 50_109, "the same restore, later");
+
+        let compacted = stored.under(Leadership { topic, epoch: 3 }, IdTotals { highest: 8, sum: 11 }, 22);
+        assert_eq!(compacted.floor, 9, "a client's tombstone");
     }
 }

@@ -78,7 +78,19 @@ impl ProtobufSchema {
     pub fn message_named(&self, name: Option<&str>) -> Result<MessageDescriptor, DataError> {
         let messages = self.messages();
         let by_full_name = messages.iter().find(|message| name.is_none_or(|name| message.full_name() == name));
-        let found = by_full_name.or_else(|| messages.iter().find(|message| Some(message.name()) == name));
+        let by_simple_name: Vec<_> = messages.iter().filter(|message| Some(message.name()) == name).collect();
+        let at_top = by_simple_name.iter().find(|message| message.parent_message().is_none()).copied();
+
+        let found = match (by_full_name.or(at_top), &by_simple_name[..]) {
+            (None, [one, other, ..]) => {
+                return Err(DataError(format!(
+                    "the message may be {} or {}; give its full name",
+                    one.full_name(),
+                    other.full_name()
+                )));
+            }
+            (found, nested) => found.or(nested.first().copied()),
+        };
         found.cloned().ok_or_else(|| {
             let known = excerpt(&self.names().join(", "));
             DataError(format!("the schema has no message {}; it has: {known}", name.unwrap_or("at all")))

@@ -80,6 +80,14 @@ fn field_named(kind: &MessageDescriptor, name: &str) -> Result<Option<FieldDescr
 
 fn only_field(kind: &MessageDescriptor, number: u32, json: &Json) -> Result<Vec<u8>, DataError> {
     let field = kind.get_field(number).ok_or_else(|| json.mismatch(kind.full_name()))?;
+
+    // A schema's own type of a well-known name could contain itself.
+    if let Kind::Message(inner) = field.kind()
+        && field.cardinality() != Cardinality::Repeated
+        && (kind.name() != "Value" || inner == *kind)
+    {
+        return Err(DataError(format!("{} differs from the well-known type", kind.full_name())));
+    }
     Slot::of(&field).encode(json)
 }
 

@@ -375,7 +375,11 @@ fn text_of(kind: &MessageDescriptor, parts: &[Raw<'_>]) -> Option<serde_json::Va
     for part in parts {
         message.merge(part.bytes).ok()?;
     }
-    serde_json::to_value(message).ok()
+
+    // The library normalizes an invalid value, which can change its sign.
+    let text = serde_json::to_value(&message).ok()?;
+    let parsed = DynamicMessage::deserialize(kind.clone(), &text).ok()?;
+    kind.fields().all(|field| parsed.get_field(&field) == message.get_field(&field)).then_some(text)
 }
 
 /// A message of the schema that has `any`, or a well-known one.

@@ -117,7 +117,10 @@ impl Decoding {
         let json = self.decoder.decode(field, Format::Schema).map_err(|error| error.0)?.text;
 
         if self.columns.as_mut().is_some_and(|columns| !columns.add(&self.decoder, field)) {
-            return Err("with this record's schema, the buffer has too many columns; use a Glue table".to_owned());
+            return Err(
+                "with this record's schema, the buffer has too many columns, or none for a decimal; use a Glue table"
+                    .to_owned(),
+            );
         }
         Ok(json.into())
     }

@@ -2,7 +2,7 @@
 
 use indexmap::IndexMap;
 use jaq_json::Val;
-use millrace_formats::Shape;
+use millrace_formats::{Shape, float_holds};
 
 use super::deserializer::{Deserializer, scaled};
 use super::schema::Type;
@@ -57,13 +57,18 @@ pub fn holds(kind: &Type, value: &Val, deserializer: &Deserializer) -> bool {
     }
 }
 
-/// Whether the nearest float prints as the same number.
+/// Whether the nearest float prints as the same number. The two printers round a tie differently.
 fn is_float(text: &str) -> bool {
-    text.parse::<f32>().is_ok_and(|float| float.to_string().parse::<f64>().ok() == text.parse().ok())
+    let Ok(float) = text.parse::<f32>() else { return false };
+    float.is_finite()
+        && (float.to_string().parse::<f64>() == text.parse()
+            || serde_json::to_string(&float).is_ok_and(|it| it == text))
 }
 
 /// A fraction is as exact as a double can be. An integer must not change.
 fn is_double(text: &str) -> bool {
     let is_integer = !text.contains(['.', 'e', 'E']);
-    text.parse::<f64>().is_ok_and(|double| double.is_finite() && (!is_integer || format!("{double:.0}") == text))
+    text.parse::<f64>().is_ok_and(|double| {
+        double.is_finite() && float_holds(text, double) && (!is_integer || format!("{double:.0}") == text)
+    })
 }

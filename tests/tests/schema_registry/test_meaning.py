@@ -1,0 +1,109 @@
+"""Aliases, contexts and a client's tombstones do not change how a stored record is decoded."""
+
+import json
+import os
+import subprocess
+import uuid
+
+from test_command import SETTING, fail, run, succeed
+from test_exact import decoded, refuses, topic
+from test_registry_support import code, create_topic, field, ok, produce, read, record, register
+from test_support import BROKERS
+from test_topic import entry
+
+AMOUNT = record("Amount", field("debit"), field("credit"))
+SWAPPED = record("Amount", field("credit"), field("debit"))
+PAYLOAD = b"\x0a\x00"
+TEXT = '{"debit":5,"credit":0}'
+NESTED = f'{{"amount":{TEXT}}}'
+
+
+def referring(name, inner, context=""):
+    register(f"{context}{name}.Amount", inner)
+    references = [{"name": "Amount", "subject": f"{name}.Amount", "version": 1}]
+    return register(f"{context}{name}-value", record("Order", field("amount", "Amount")), references=references)
+
+
+def test_a_key_and_a_value_may_have_one_id_in_two_contexts():
+    create_topic("both")
+    assert register(":.values:both-value", AMOUNT) == register(":.keys:both-key", SWAPPED) == 1
+    produce("both", [dict.fromkeys(("key", "value"), b"\0\0\0\0\1" + PAYLOAD)])
+    assert succeed("consume", "both", "--decode").strip() == TEXT
+
+    register(":.test:both-value", SWAPPED)
+    assert "differs between contexts" in run("consume", "both", "--decode").stderr
+
+
+def test_produce_refuses_an_id_that_consumers_would_misread():
+    create_topic("elsewhere")
+    register(":.other:Pay", SWAPPED)
+    fail("would not find", "produce", "elsewhere", "--value-schema", ":.other:Pay", stdin=TEXT)
+
+    register(":.other:elsewhere-value", SWAPPED)
+    succeed("produce", "elsewhere", "--value-schema", ":.other:Pay", stdin=TEXT)
+    assert json.loads(succeed("consume", "elsewhere", "--decode")) == json.loads(TEXT)
+
+
+def test_an_alias_does_not_redirect_a_reference():
+    create_topic("alias")
+    number = referring("alias", AMOUNT)
+    register("renamed", SWAPPED)
+    ok("PUT", "/config/alias.Amount", {"alias": "renamed"})
+    assert decoded("alias", number, [PAYLOAD]) == [NESTED]
+
+
+def test_a_referenced_version_is_not_issued_again():
+    referring("gone", AMOUNT)
+    produce("_schemas", [entry({"keytype": "SCHEMA", "subject": "gone.Amount", "version": 1, "magic": 1}, None)])
+    register("gone.Amount", SWAPPED)
+    assert ok("GET", "/subjects/gone.Amount/versions") == [2]
+
+
+def test_a_guid_with_two_meanings_needs_its_subject():
+    create_topic("guid")
+    referring("guid", AMOUNT, ":.prod:")
+    version = ok("GET", "/subjects/:.prod:guid-value/versions/1")
+    register(":.bob:guid.Amount", SWAPPED)
+    register(":.bob:own", version["schema"], references=version["references"])
+
+    produce("guid", [{"value": PAYLOAD, "headers": {"__value_schema_id": b"\1" + uuid.UUID(version["guid"]).bytes}}])
+    assert succeed("consume", "guid", "--decode").strip() == NESTED
+    assert code("GET", f"/schemas/guids/{version['guid']}") == 42205
+    found = ok("GET", f"/contexts/.prod/schemas/guids/{version['guid']}")
+    assert found["references"][0]["subject"] == ":.prod:guid.Amount"
+
+
+def test_an_invalid_time_keeps_its_fields():
+    minus_one = "ff" * 9 + "01"
+    for kind in ("Duration", "Timestamp"):
+        imported = f'syntax = "proto3"; import "google/protobuf/{kind.lower()}.proto";'
+        number = topic(kind, f"{imported} message M {{ google.protobuf.{kind} it = 1; }}", "PROTOBUF")
+        lines = decoded(kind, number, [bytes.fromhex(f"00 0a0d 0801 10{minus_one}")])
+        assert lines == ['{"it":{"seconds":1,"nanos":-1}}']
+
+
+def test_a_simple_name_selects_one_message_or_none():
+    messages = "message A { message Top {} message Twice {} } message Top { message Twice {} }"
+    topic("names", f'syntax = "proto3"; package p; {messages}', "PROTOBUF")
+    command = ("produce", "names", "--value-schema", "names-value", "--value-message")
+
+    fail("p.A.Twice or p.Top.Twice", *command, "Twice", stdin="{}")
+    succeed(*command, "Top", stdin="{}")
+    assert read("names")[0].value()[5:] == b"\x02\x02"
+
+
+def test_a_wrapper_cannot_contain_itself():
+    schema = 'syntax = "proto3"; package google.protobuf; message StringValue { StringValue value = 1; }'
+    topic("loop", schema, "PROTOBUF")
+    refuses("loop", '"a"', "differs from the well-known type")
+
+
+def test_consume_holds_few_expanded_records():
+    number = topic("wide", {"type": "array", "items": record("Wide", field("x" * 500, "null"))})
+    produce("wide", [{"value": b"\0" + number.to_bytes(4, "big") + b"\x80\x20\0"}] * 120)
+
+    command = [os.environ["MILLRACE"], "-b", BROKERS, "-X", SETTING, "consume", "wide", "--decode"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as consumer:
+        assert [len(line) for line in consumer.stdout] == [2048 * 510 + 2] * 120
+        peak_kib = os.wait4(consumer.pid, 0)[2].ru_maxrss
+    assert peak_kib < 180 << 10
