@@ -107,11 +107,17 @@ mod full {
         aws.python("test_positions", "unowned_")
     }
 
+    #[test]
+    fn positions_survive_the_restore_of_an_older_backup() -> anyhow::Result<()> {
+        before_confirmed_positions(1, |plan| plan)?.python("test_positions", "restore_")
+    }
+
     /// This release at level 21.
     fn before_confirmed_positions(nodes: i32, configure: fn(Plan) -> Plan) -> anyhow::Result<Aws> {
         let mut aws = Aws::start(nodes, |plan, dir| {
-            let plan =
-                plan.set("aws.s3.directory", &dir.join("buckets").to_string_lossy()).set("aws.replication.factor", "2");
+            let plan = plan
+                .set("aws.s3.directory", &dir.join("buckets").to_string_lossy())
+                .set("aws.replication.factor", &nodes.min(2).to_string());
             Ok(configure(plan).set("aws.lambda.endpoint", "http://127.0.0.1:4000").binary(&previous()?))
         })?;
 

@@ -6,10 +6,10 @@ use millrace_metadata::document::{
     MAPPING_PROGRESS_PREFIX,
 };
 use millrace_metadata::limits::{
-    DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX, DOCUMENTS_RESERVE_BYTES,
+    DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX, DOCUMENTS_RESERVE_BYTES, spans_rollback,
 };
 use millrace_metadata::record::PartitionDelta;
-use millrace_metadata::{ApiError, ErrorCode, Image, Record, TopicId, features};
+use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId, features, upgrade_epochs};
 
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Draft, create_partitions, create_topics};
@@ -90,8 +90,27 @@ fn apply_layout(draft: &mut Draft, id: TopicId, layout: &Layout, cx: &mut Cx<'_>
     }
     for &index in &layout.fenced {
         let partition = topic.partition(index).ok_or_else(|| invalid_request(format!("No partition {index}.")))?;
-        let delta = PartitionDelta { leader: Some(partition.leader), ..PartitionDelta::default() };
-        draft.push(Record::PartitionChange { topic: id, index, delta: Box::new(delta) });
+        bump_leader_epoch(draft, id, index, partition.leader);
     }
     Ok(())
+}
+
+/// A restored stream continues in a new epoch, so that its next records do not repeat the sequence numbers of lost ones.
+pub(crate) fn store_upgrade_epochs(draft: &mut Draft) {
+    let Some(document) = upgrade_epochs::document(draft.image()) else { return };
+    draft.push(Record::Document(Box::new(document)));
+
+    let owned: Vec<_> = draft.image().topics().filter(|topic| topic.owner.is_some()).cloned().collect();
+    for topic in owned {
+        for (index, partition) in (0..).zip(topic.partitions.iter()) {
+            if partition.has_leader() && spans_rollback(0, partition.leader_epoch) {
+                bump_leader_epoch(draft, topic.id, index, partition.leader);
+            }
+        }
+    }
+}
+
+fn bump_leader_epoch(draft: &mut Draft, topic: TopicId, index: i32, leader: NodeId) {
+    let delta = PartitionDelta { leader: Some(leader), ..PartitionDelta::default() };
+    draft.push(Record::PartitionChange { topic, index, delta: Box::new(delta) });
 }

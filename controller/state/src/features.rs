@@ -3,10 +3,10 @@
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
 use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::{ControllerRegistration, FeatureRange};
-use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record, upgrade_epochs};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record};
 
 use crate::election::sweep_topics;
-use crate::{Cx, Draft};
+use crate::{Cx, Draft, documents};
 
 /// A quorum member, as consulted for a feature update.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,11 +41,8 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
         let reached = draft.image().level(&change.name) + 1..=change.level;
         draft.push(Record::FeatureLevel { name: change.name.clone(), level: change.level });
 
-        if change.name == features::MILLRACE_VERSION
-            && reached.contains(&features::CONFIRMED_POSITIONS)
-            && let Some(epochs) = upgrade_epochs::document(draft.image())
-        {
-            draft.push(Record::Document(Box::new(epochs)));
+        if change.name == features::MILLRACE_VERSION && reached.contains(&features::CONFIRMED_POSITIONS) {
+            documents::store_upgrade_epochs(draft);
         }
         if change.name == features::ELIGIBLE_LEADER_REPLICAS {
             sweep_topics(draft, cx.defaults, None, |p| !p.elr.is_empty());

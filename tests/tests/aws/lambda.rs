@@ -69,6 +69,24 @@ fn an_unclean_election_makes_no_reader_skip_records() -> Result<()> {
 }
 
 #[test]
+fn a_restore_makes_no_reader_skip_records() -> Result<()> {
+    start(1, |plan, _| Ok(plan))?.python("test_positions", "restore_")
+}
+
+#[test]
+fn the_log_has_no_partition_key_of_a_delivery_stream() -> Result<()> {
+    let mut aws = Aws::start(1, |plan, _| {
+        let plan = plan.env("AWS_ACCESS_KEY_ID", "dummy").env("AWS_SECRET_ACCESS_KEY", "dummy");
+        Ok(plan.set("aws.s3.endpoint", "http://127.0.0.1:4000/s3"))
+    })?;
+    aws.python("test_positions", "errors_")?;
+
+    let log = aws.cluster.log_texts();
+    assert!(log.contains("delivery failed: S3.") && !log.contains("/private"), "{log}");
+    Ok(())
+}
+
+#[test]
 fn a_planned_stop_keeps_the_order() -> Result<()> {
     start(3, |plan, _| Ok(plan))?.python("test_positions", "stop_")
 }

@@ -45,6 +45,13 @@ mod full {
     }
 
     #[test]
+    fn consumers_and_decoders() -> Result<()> {
+        let settings = "aws.lambda.endpoint=http://127.0.0.1:4000\nschema.registry.listeners=127.0.0.1:4081\n\
+                        schema.registry.auth.listener.name=SASL";
+        secured::run(1, settings, "test_loads_consumers", "test_")
+    }
+
+    #[test]
     fn connections_with_a_key() -> Result<()> {
         load("connections_with_a_key")
     }

@@ -279,4 +279,6 @@ pub enum Refusal {
     OperandType,
     #[error("Nesting Levels have exceeded supported limits: {MAX_DEPTH}")]
     TooDeep,
+    #[error("The values would take more than {0} bytes of memory; use fewer maps and list elements")]
+    TooManyValues(usize),
 }

@@ -10,6 +10,9 @@ use crate::number::Number;
 
 /// What DynamoDB counts for a list or a map besides its members.
 const CONTAINER_BYTES: usize = 3;
+/// The memory of a decoded value, and of the first node of a B-tree.
+const VALUE_BYTES: usize = 64;
+const NODE_BYTES: usize = 704;
 
 pub type Item = BTreeMap<String, Value>;
 
@@ -90,6 +93,21 @@ impl Value {
 /// The size by DynamoDB's rules.
 pub fn item_bytes(item: &Item) -> usize {
     item.iter().map(|(name, value)| name.len() + value.bytes()).sum()
+}
+
+/// Estimates the memory of a decoded item, without its texts.
+pub(crate) fn tree_bytes(item: &Item) -> usize {
+    NODE_BYTES + item.values().map(value_tree_bytes).sum::<usize>()
+}
+
+fn value_tree_bytes(value: &Value) -> usize {
+    let members = match value {
+        Value::TextSet(set) => NODE_BYTES + set.len() * VALUE_BYTES,
+        Value::List(list) => list.iter().map(value_tree_bytes).sum(),
+        Value::Map(map) => tree_bytes(map),
+        _ => 0,
+    };
+    VALUE_BYTES + members
 }
 
 /// An item as the coordinator keeps it. A copy shares the bytes, so a read holds the lock only briefly.

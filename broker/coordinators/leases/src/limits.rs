@@ -10,6 +10,10 @@ pub const MAX_ITEM_BYTES: usize = 400 << 10;
 pub const MAX_KEY_BYTES: usize = 2048;
 /// The stored form, in which a number has all its digits.
 pub const MAX_ENCODED_ITEM_BYTES: usize = 2 * MAX_ITEM_BYTES;
+/// The memory of an item's values when they are decoded: about 10,000 maps, or 130,000 other values.
+pub const MAX_TREE_BYTES: usize = 8 << 20;
+/// The same for the old and new items of a transaction.
+pub const MAX_TRANSACTION_TREE_BYTES: usize = 4 * MAX_TREE_BYTES;
 /// A smaller item counts as this much. A lease takes about 700 bytes, so it can change while the tables are full.
 pub const MIN_ITEM_WEIGHT: usize = 1280;
 /// Memory for the items of one table.

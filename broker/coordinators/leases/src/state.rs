@@ -12,7 +12,8 @@ use crate::codec::{self, DecodeError};
 use crate::command::{Changed, Command, Definition, Outcome, Refusal, Token, Write};
 use crate::item::{EncodedItem, Item};
 use crate::limits::{
-    MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES, MIN_ITEM_WEIGHT, TOKEN_LIFETIME_MS, share,
+    MAX_TABLE_BYTES, MAX_TABLES, MAX_TOKENS, MAX_TOTAL_BYTES, MAX_TRANSACTION_TREE_BYTES, MIN_ITEM_WEIGHT,
+    TOKEN_LIFETIME_MS, share,
 };
 use crate::records::{Key, RECORD_OVERHEAD, UsedToken};
 use crate::table::{Items, Table, weight};
@@ -140,9 +141,15 @@ impl State {
         let mut all = Vec::new();
         let mut keys = BTreeSet::new();
         let mut bytes = 0;
+        let mut tree_bytes = 0;
 
         for write in writes {
+            if tree_bytes > MAX_TRANSACTION_TREE_BYTES {
+                return Err(Refusal::TooManyValues(MAX_TRANSACTION_TREE_BYTES));
+            }
+
             let one = prepare(self.table(&write.table)?, write)?;
+            tree_bytes += one.tree_bytes();
             if !keys.insert((&write.table, one.key.clone())) {
                 return Err(Refusal::RepeatedItem);
             }

@@ -2,8 +2,8 @@
 
 use crate::command::{Action, Refusal, Write};
 use crate::edits;
-use crate::item::{EncodedItem, Item, item_bytes};
-use crate::limits::{MAX_ENCODED_ITEM_BYTES, MAX_ITEM_BYTES};
+use crate::item::{EncodedItem, Item, item_bytes, tree_bytes};
+use crate::limits::{MAX_ENCODED_ITEM_BYTES, MAX_ITEM_BYTES, MAX_TREE_BYTES};
 use crate::table::{Table, is_valid_key};
 
 /// An item, encoded and decoded.
@@ -23,6 +23,10 @@ pub struct Prepared<'a> {
 }
 
 impl Prepared<'_> {
+    pub fn tree_bytes(&self) -> usize {
+        self.old.iter().chain(&self.new).map(|version| tree_bytes(&version.decoded)).sum()
+    }
+
     pub fn old_item(&self) -> Option<&EncodedItem> {
         self.old.as_ref().map(|version| &version.encoded)
     }
@@ -59,7 +63,13 @@ fn updated(table: &Table, write: &Write, old: Option<&Item>) -> Result<Option<Ve
         return Ok(None);
     }
 
-    checked(table, edits::apply(old.unwrap_or(&write.item), &edits)?).map(Some)
+    // The size of its request bounds a new item. An earlier release may have stored a larger one.
+    let old = old.unwrap_or(&write.item);
+    let new = checked(table, edits::apply(old, &edits)?)?;
+    if tree_bytes(&new.decoded) > MAX_TREE_BYTES.max(tree_bytes(old)) {
+        return Err(Refusal::TooManyValues(MAX_TREE_BYTES));
+    }
+    Ok(Some(new))
 }
 
 fn checked(table: &Table, item: Item) -> Result<Version, Refusal> {

@@ -252,6 +252,16 @@ def test_a_filter_skips_only_what_it_has_understood():
     function.receives(*passing)
 
 
+def test_a_filter_matches_as_event_ruler_does():
+    function = Function("ruler")
+    passing = [json.dumps(it) for it in ({"a": "straße"}, [{"a": "Strasse"}], {"a": "ΟΔΟΣΑ"})]
+    stream("ruler", '[{"a": "weg"}]', *passing)
+
+    tests = [{"equals-ignore-case": "STRASSE"}, {"prefix": {"equals-ignore-case": "ΟΔΟΣ"}}]
+    create("ruler", **filters({"data": {"a": tests}}))
+    function.receives(*passing)
+
+
 def test_a_stream_cannot_take_the_place_of_the_schema_registry():
     with fails("InvalidArgumentException", "internal topic"):
         stream("_schemas")

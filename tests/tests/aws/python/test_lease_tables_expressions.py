@@ -16,6 +16,25 @@ def table_with_item(name):
     return tables.Table(name)
 
 
+def test_decoded_items_have_a_limit():
+    def double(key):
+        table.update_item(Key=key, UpdateExpression="SET maps = list_append(maps, maps)")
+
+    table = table_with_item("trees")
+    keys = [{"leaseKey": name} for name in "abcd"]
+    for key in keys:
+        table.put_item(Item=key | {"maps": [{"a": True}] * 1000})
+        for _ in range(3):
+            double(key)
+    with fails(INVALID, "use fewer maps"):
+        double(KEY)
+
+    check = {"TableName": "trees", "ConditionExpression": "attribute_exists(maps)"}
+    with fails(INVALID, "use fewer maps"):
+        tables.meta.client.transact_write_items(TransactItems=[{"ConditionCheck": check | {"Key": it}} for it in keys])
+    assert [len(item["maps"]) for item in table.scan()["Items"]] == [8000] * 4
+
+
 def test_conditions():
     table = table_with_item("conditions")
     for holds, does_not in [

@@ -1,6 +1,8 @@
 """Positions after an unclean election, a planned stop and an expiry. No record is skipped or revived."""
 
 import json
+import shutil
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -21,7 +23,7 @@ from test_lambda_support import (
     topic_source,
     wait_for_checkpoint,
 )
-from test_support import control, millrace, wait_for
+from test_support import control, fails, millrace, wait_for
 
 LINES = firehose.processors(AppendDelimiterToRecord={})
 LOST = [f"lost {n}" for n in range(51)]
@@ -226,6 +228,44 @@ def outlasting_invocation_is_not_overtaken():
     function.receives("beside", "old", "old", "new")
 
 
+def restore_makes_no_stored_position_skip_records():
+    """The backup may be from before the upgrade."""
+
+    def split(name):
+        reshard("split_shard", name, ShardToSplit=shard(0), NewStartingHashKey="100")
+
+    for name in ("plain", "again", "grown"):
+        stream(name, "kept")
+    output("backup", "create", "backup")
+    split("again")
+    split("grown")
+    last = {name: put(name, *LOST)[-1] for name in ("plain", "again", "grown")}
+    position = after("plain", last["plain"])
+
+    control("kill", 1)
+    print("@dir 1", flush=True)
+    directory = sys.stdin.readline().strip()
+    shutil.rmtree(directory)
+    output("backup", "restore", "backup", directory)
+    control("start", 1)
+    output("cluster", "upgrade", "--yes")
+
+    output("produce", "plain", stdin="\n".join(NEW))
+    assert data(after("plain", last["plain"])) == data(position) == NEW
+
+    split("again")
+    put("again", *NEW)
+    assert data(after("again", last["again"], 2)) == NEW
+
+    put("grown", "in the parent")
+    split("grown")
+    numbers = put("grown", *NEW)
+    with fails("InvalidArgumentException", "A restore has undone"):
+        after("grown", last["grown"], 2)
+    first = kinesis.list_shards(StreamName="grown")["Shards"][2]["SequenceNumberRange"]["StartingSequenceNumber"]
+    assert data(after("grown", first, 2))[1:] == data(after("grown", numbers[0], 2)) == NEW[1:]
+
+
 def stop_hands_over_after_the_running_invocation():
     def handler(event):
         if batch_of(event) == ["3"] and not is_running.is_set():
@@ -298,9 +338,12 @@ def test_a_delivery_stream_reads_no_expired_record():
     wait_for("the failure", lambda: "503" in firehose.last_error("late"))
 
     put("late", '{"v": "expired"}')
+    reshard("split_shard", "late", ShardToSplit=shard(0), NewStartingHashKey="100")
+    put("late", '{"v": "expired in the child"}')
     output("topic", "alter", "late", "-c", "retention.ms=1", "--yes")
-    wait_for("the expiry", lambda: data(iterator("late")) == [])
+    wait_for("the expiry", lambda: data(iterator("late", number=2)) == [])
     kinesis.increase_stream_retention_period(StreamName="late", RetentionPeriodHours=48)
+    reshard("split_shard", "late", ShardToSplit=shard(1), NewStartingHashKey="50")
     put("late", '{"v": "new"}')
     is_open.set()
 
@@ -332,3 +375,13 @@ def test_every_shard_of_a_large_idle_stream_is_watched():
         ]
         assert kinesis.put_records(StreamName="wide", Records=entries)["FailedRecordCount"] == 0
         wait_for("the records", lambda sent=sent: len(function.accepted) == len(archived("wide")) == sent)
+
+
+def errors_name_a_partitioned_object_only_to_readers():
+    firehose.routes["/s3"] = lambda request: (403, f"<Message>not authorized on {request.path}</Message>".encode())
+    query = {"MetadataExtractionQuery": "{key: .name}", "JsonParsingEngine": "JQ-1.6"}
+    members = firehose.processors(MetadataExtraction=query) | firehose.partitioned("!{partitionKeyFromQuery:key}/")
+    firehose.create("blocked", **members)
+
+    firehose.put("blocked", [{"name": "private"}])
+    wait_for("the failure", lambda: "/private" in firehose.last_error("blocked"))

@@ -40,6 +40,9 @@ pub enum MappingCode<'a> {
     Other(&'a str),
 }
 
+/// Begins the message of an error that may name an object whose key has fields of records.
+pub const PARTITIONED_OBJECT: &str = "failed to store a partitioned object: ";
+
 /// The message of a delivery stream's error for a log, and for a user who may not read the records. Processors and
 /// destinations quote them.
 pub fn redact_delivery_error<'a>(code: &str, message: &'a str) -> &'a str {
@@ -57,7 +60,7 @@ pub fn redact_delivery_error<'a>(code: &str, message: &'a str) -> &'a str {
     ];
 
     let (service, kind) = code.split_once('.').unwrap_or((code, ""));
-    if OWN_SERVICES.contains(&service) || OWN_KINDS.contains(&kind) {
+    if (OWN_SERVICES.contains(&service) || OWN_KINDS.contains(&kind)) && !message.starts_with(PARTITIONED_OBJECT) {
         message
     } else {
         "the details are shown only to users who may read the records"

@@ -147,6 +147,7 @@ pub(crate) fn refused(refusal: &Refusal) -> Error {
         | Refusal::Number(_)
         | Refusal::RepeatedItem
         | Refusal::ItemTooLarge
+        | Refusal::TooManyValues(_)
         | Refusal::BatchTooLarge(_)
         | Refusal::TableFull(_)
         | Refusal::InvalidPath

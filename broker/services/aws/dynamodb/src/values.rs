@@ -6,6 +6,7 @@ use millrace_aws::{Blob, Error};
 use millrace_aws_model::dynamodb::AttributeValue;
 use millrace_leases::limits::MAX_DEPTH;
 use millrace_leases::{EncodedItem, Item, NumberError, Projection, Value};
+use serde::{Serialize, Serializer};
 
 pub type Attributes = BTreeMap<String, AttributeValue>;
 
@@ -76,6 +77,18 @@ pub fn projected(item: Item, projection: Option<&Projection>) -> Attributes {
         Some(projection) => projection.apply(item),
         None => item,
     })
+}
+
+/// It is decoded only while it is written. A decoded page can take hundreds of times its size.
+pub struct LazyItem<'a> {
+    pub item: &'a EncodedItem,
+    pub projection: Option<&'a Projection>,
+}
+
+impl Serialize for LazyItem<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        projected(self.item.decode().map_err(serde::ser::Error::custom)?, self.projection).serialize(serializer)
+    }
 }
 
 fn attribute(value: Value) -> AttributeValue {

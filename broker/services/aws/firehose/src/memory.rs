@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use millrace_delivery::failure::{Code, Failure};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::documents::DeliveryStream;
@@ -37,7 +37,8 @@ pub struct Memory {
     external: Semaphore,
     slow: Semaphore,
     eviction: Notify,
-    /// Only one reservation of a user is in a pool's queue, so it delays another user's by at most that one.
+    /// Only one reservation of a user is in a pool's queue, so it delays another user's by at most that one. Of
+    /// [`Pool::Slow`], a user has one share.
     turns: Mutex<HashMap<(Pool, String), Weak<Semaphore>>>,
     local_permits: usize,
     share_permits: usize,
@@ -47,8 +48,12 @@ pub struct Reservation<'a> {
     memory: &'a Memory,
     permits: u32,
     _held: Option<SemaphorePermit<'a>>,
-    slow: Option<SemaphorePermit<'a>>,
+    user: &'a str,
+    slow: Option<SlowPermits<'a>>,
 }
+
+/// Of the user's share, and of the pool.
+type SlowPermits<'a> = (OwnedSemaphorePermit, SemaphorePermit<'a>);
 
 impl Memory {
     pub fn new(bytes: usize) -> Memory {
@@ -76,7 +81,7 @@ impl Memory {
     }
 
     /// Reserves `bytes`, or the pool's limit if that is smaller. A long wait is logged.
-    pub async fn reserve(&self, stream: &DeliveryStream, pool: Pool, bytes: usize) -> Reservation<'_> {
+    pub async fn reserve<'a>(&'a self, stream: &'a DeliveryStream, pool: Pool, bytes: usize) -> Reservation<'a> {
         let mut reservation = pin!(self.acquire(stream.creator.as_deref().unwrap_or_default(), pool, bytes));
         if let Ok(reservation) = timeout(LONG_WAIT, &mut reservation).await {
             return reservation;
@@ -91,24 +96,31 @@ impl Memory {
         turns.retain(|_, turn| turn.strong_count() > 0);
 
         let known = turns.entry((pool, user.to_owned())).or_default();
-        let turn = known.upgrade().unwrap_or_else(|| Arc::new(Semaphore::new(1)));
+        let permits = if pool == Pool::Slow { self.share_permits } else { 1 };
+        let turn = known.upgrade().unwrap_or_else(|| Arc::new(Semaphore::new(permits)));
         *known = Arc::downgrade(&turn);
         turn
     }
 
-    async fn acquire(&self, user: &str, pool: Pool, bytes: usize) -> Reservation<'_> {
-        let _turn = self.turn_of(user, pool).acquire_owned().await;
+    async fn acquire_slow(&self, user: &str, permits: u32) -> Option<SlowPermits<'_>> {
+        let own = self.turn_of(user, Pool::Slow).acquire_many_owned(permits).await.ok()?;
+        Some((own, self.slow.acquire_many(permits).await.ok()?))
+    }
 
+    async fn acquire<'a>(&'a self, user: &'a str, pool: Pool, bytes: usize) -> Reservation<'a> {
         let permits = bytes.min(self.limit(pool)).div_ceil(PERMIT_BYTES) as u32;
-        let slow = if pool == Pool::Slow { self.slow.acquire_many(permits).await.ok() } else { None };
+        let (slow, _turn) = match pool {
+            Pool::Slow => (self.acquire_slow(user, permits).await, None),
+            Pool::Local | Pool::External => (None, Some(self.turn_of(user, pool).acquire_owned().await)),
+        };
 
         let semaphore = if pool == Pool::Local { &self.local } else { &self.external };
         let mut acquired = pin!(semaphore.acquire_many(permits));
         loop {
             if let Ok(held) = timeout(EVICTION_INTERVAL, &mut acquired).await {
-                return Reservation { memory: self, permits, _held: held.ok(), slow };
+                return Reservation { memory: self, permits, _held: held.ok(), user, slow };
             }
-            if pool == Pool::External {
+            if pool != Pool::Local {
                 self.eviction.notify_waiters();
             }
         }
@@ -132,7 +144,7 @@ impl Reservation<'_> {
             tokio::select! {
                 biased;
                 output = &mut response => return Ok(output),
-                permit = self.memory.slow.acquire_many(self.permits) => self.slow = permit.ok(),
+                permits = self.memory.acquire_slow(self.user, self.permits) => self.slow = permits,
                 () = self.memory.eviction.notified() => return Err(evicted()),
             }
         }
@@ -151,8 +163,19 @@ fn evicted() -> Failure {
 #[cfg(test)]
 mod tests {
     use futures::future::join_all;
+    use futures::poll;
 
     use super::*;
+
+    #[tokio::test]
+    async fn slow_peers_of_one_user_leave_a_share() {
+        let memory = Memory::new(6 << 20);
+        let _held = memory.acquire("ann", Pool::Slow, usize::MAX).await;
+
+        let mut second = pin!(memory.acquire("ann", Pool::Slow, usize::MAX));
+        assert!(poll!(&mut second).is_pending());
+        assert!(poll!(pin!(memory.acquire("bob", Pool::Slow, usize::MAX))).is_ready());
+    }
 
     #[tokio::test]
     async fn a_backlog_delays_another_user_by_one_reservation() {

@@ -13,6 +13,7 @@ use millrace_frontend::cluster::{ClusterError, Route};
 use millrace_security::LogRateLimit;
 use serde::{Deserialize, Serialize};
 
+use crate::history;
 use crate::service::{Kinesis, View};
 use crate::stream::{FINAL_EPOCH, MAX_RECORD_BYTES, Shard, ShardId, State};
 
@@ -95,11 +96,7 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
             Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
         }
         (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
-            position_of(view, shard, text, position.kind == AfterSequenceNumber).map(Start::At).ok_or_else(|| {
-                let id = ShardId(shard.id);
-                let name = view.name();
-                Error::invalid_argument(format!("The sequence number {text} does not come from {id} of stream {name}."))
-            })
+            position_of(view, shard, text, position.kind == AfterSequenceNumber).map(Start::At)
         }
         _ => Err(Error::invalid_argument(
             "AT_SEQUENCE_NUMBER and AFTER_SEQUENCE_NUMBER need a sequence number, and the other types take none. AT_TIMESTAMP needs a timestamp.",
@@ -108,16 +105,31 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
 }
 
 /// A truncation can move the shard's boundaries, so a number outside them is invalid only without a history.
-fn position_of(view: &View, shard: &Shard, text: &str, is_after: bool) -> Option<Position> {
-    let number = view.parse_sequence(shard.id, text)?;
-    let offset = number.offset(is_after);
-    let epoch = match number.epoch().or(shard.last_plain_epoch) {
-        Some(FINAL_EPOCH) => shard.partition.and_then(|partition| view.route(partition).epoch()),
-        epoch => epoch,
-    };
+fn position_of(view: &View, shard: &Shard, text: &str, is_after: bool) -> Result<Position, Error> {
+    let bounds = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
+    let number = view.parse_sequence(shard.id, text);
+    let number = number.filter(|number| view.history.is_some() || bounds.contains(&number.offset(is_after)));
+    let number = number.ok_or_else(|| {
+        let id = ShardId(shard.id);
+        let name = view.name();
+        Error::invalid_argument(format!("The sequence number {text} does not come from {id} of stream {name}."))
+    })?;
 
-    let is_inside = (shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX)).contains(&offset);
-    (is_inside || view.history.is_some()).then_some(Position { offset, epoch })
+    let offset = number.offset(is_after);
+    if number.epoch() == Some(FINAL_EPOCH) && offset < *bounds.end() {
+        return Err(history::undone_resharding(shard).into());
+    }
+
+    let current = shard.partition.and_then(|partition| view.route(partition).epoch());
+    let start = Position { offset: shard.first_offset, epoch: Some(0) };
+    let is_start = number == view.sequence_before(shard.id, start);
+
+    Ok(match number.epoch().or(shard.last_plain_epoch) {
+        epoch if is_start || epoch == Some(FINAL_EPOCH) => Position { offset, epoch: current },
+        // Only an earlier shard of this id has had numbers without an epoch.
+        None if view.history.is_some() => start,
+        epoch => Position { offset, epoch },
+    })
 }
 
 impl Cursor {
@@ -127,7 +139,14 @@ impl Cursor {
         shard: ShardId,
         position: &StartingPosition,
     ) -> Result<Cursor, Error> {
-        let start = start_of(position, view, view.retained(shard)?)?;
+        let start = match start_of(position, view, view.retained(shard)?) {
+            Ok(start) => start,
+            // Another broker may have just closed the shard.
+            Err(_) => {
+                let view = kinesis.current(view.name()).await?;
+                start_of(position, &view, view.retained(shard)?)?
+            }
+        };
         let mut cursor = Cursor {
             stream: view.name().to_owned(),
             created_ms: view.created_ms,
@@ -258,6 +277,7 @@ async fn route(view: &View, shard: &Shard) -> Result<Option<Route>, ClusterError
 async fn confirm(view: &View, shard: &Shard, route: &Route, position: Position) -> Result<i64, ClusterError> {
     static LOG_LIMIT: LazyLock<LogRateLimit> = LazyLock::new(LogRateLimit::new);
 
+    history::check_origin(view, shard, route, position.epoch).await?;
     let offset = route.confirm(position).await?.offset.max(shard.first_offset);
     if offset < position.offset && LOG_LIMIT.allows() {
         let shard = ShardId(shard.id);

@@ -66,8 +66,8 @@ pub async fn finish(kinesis: &Kinesis, view: &View) -> Result<(), ClusterError> 
     let ends = stream::iter(plan::closing_partitions(view)).map(|partition| committed_end(kinesis, view, partition));
     let ends: Vec<End> = ends.buffer_unordered(CONCURRENCY).try_collect().await?;
 
-    let mut stream = history::updated(view).await?;
-    for End { partition, position, previous } in &ends {
+    let mut stream = history::updated(view);
+    for End { partition, position, previous, .. } in &ends {
         if let Some(previous) = previous {
             boundaries::truncate(&mut stream, *partition, previous.offset);
         }
@@ -75,6 +75,7 @@ pub async fn finish(kinesis: &Kinesis, view: &View) -> Result<(), ClusterError> 
             history.end_epochs.insert(*partition, epoch);
         }
     }
+    history::open_shards(view, &mut stream, ends.iter().any(|end| end.follows_rollback));
 
     let offsets: Vec<_> = ends.iter().map(|end| (end.partition, end.position.offset)).collect();
     plan::finish(&mut stream, &offsets, Timestamp::now().0, view.horizon_ms());
@@ -87,6 +88,7 @@ struct End {
     position: Position,
     /// Where the partition's last closed shard ends in the same log.
     previous: Option<Position>,
+    follows_rollback: bool,
 }
 
 /// The log end offset in an epoch after the fence, once it is committed. No record of the closing shard can follow it.
@@ -108,7 +110,8 @@ async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result
                     Some(last) => Some(route.confirm(last).await?),
                     None => None,
                 };
-                Ok(End { partition, position: route.position(end), previous })
+                let follows_rollback = history::has_grown_since_rollback(&route, end).await?;
+                Ok(End { partition, position: route.position(end), previous, follows_rollback })
             } else {
                 Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records")))
             }

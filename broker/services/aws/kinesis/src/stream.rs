@@ -75,6 +75,9 @@ pub struct History {
     pub retention_ms: Option<i64>,
     /// Older records have expired under an earlier retention.
     pub expired_ms: i64,
+    /// For each shard whose ancestors have taken records after a restore: its partition's leader epoch at its opening.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub opening_epochs: BTreeMap<u32, i32>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

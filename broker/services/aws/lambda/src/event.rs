@@ -216,11 +216,14 @@ impl Origin {
     fn matches_alone(&self, record: &Record, patterns: &[Pattern]) -> bool {
         let bare = Record { value: None, headers: Vec::new(), key: record.key.clone(), ..*record };
         let data = record.value.as_deref().unwrap_or_default();
-        let is_object = data.trim_ascii_start().starts_with(b"{") && serde_json::from_slice::<IgnoredAny>(data).is_ok();
-        if is_object && Encoding::Json.structure_bytes(data, MAX_PARSED_BYTES).is_err() {
+        // A Kafka value that is a list passes every pattern for an object.
+        let first = data.trim_ascii_start().first();
+        let has_members = matches!((first, &self.kind), (Some(b'{'), _) | (Some(b'['), Kind::Stream(..)))
+            && serde_json::from_slice::<IgnoredAny>(data).is_ok();
+        if has_members && Encoding::Json.structure_bytes(data, MAX_PARSED_BYTES).is_err() {
             return true;
         }
-        let Ok(json) = is_object.then(|| serde_json::from_slice::<Value>(data)).transpose() else { return true };
+        let Ok(json) = has_members.then(|| serde_json::from_slice::<Value>(data)).transpose() else { return true };
 
         match &self.kind {
             Kind::Stream(shards, shard) => {

@@ -212,7 +212,7 @@ impl Test {
         let wrong_operand = || invalid(format!("the operand of {operator} has the wrong type"));
         let text = |operand: &Value| operand.as_str().map(str::to_owned).ok_or_else(wrong_operand);
         let affix = |place| match operand.get("equals-ignore-case") {
-            Some(inner) => Ok(Test::Text { place, text: text(inner)?.to_lowercase(), ignores_case: true }),
+            Some(inner) => Ok(Test::Text { place, text: fold_case(&text(inner)?), ignores_case: true }),
             None => Ok(Test::Text { place, text: text(operand)?, ignores_case: false }),
         };
 
@@ -221,7 +221,7 @@ impl Test {
             "prefix" => affix(Place::Prefix),
             "suffix" => affix(Place::Suffix),
             "equals-ignore-case" => {
-                Ok(Test::Text { place: Place::Whole, text: text(operand)?.to_lowercase(), ignores_case: true })
+                Ok(Test::Text { place: Place::Whole, text: fold_case(&text(operand)?), ignores_case: true })
             }
             "wildcard" => Ok(Test::Wildcard(wildcard_parts(&text(operand)?))),
             "numeric" => ranges(operand).map(Test::Numeric).ok_or_else(wrong_operand),
@@ -259,7 +259,7 @@ impl Test {
             Test::Equals(literal) if literal.is_f64() || leaf.is_f64() => literal.as_f64() == leaf.as_f64(),
             Test::Equals(literal) => literal == leaf,
             Test::Text { place, text, ignores_case } => leaf.as_str().is_some_and(|found| {
-                let lower = ignores_case.then(|| found.to_lowercase());
+                let lower = ignores_case.then(|| fold_case(found));
                 let found = lower.as_deref().unwrap_or(found);
                 match place {
                     Place::Whole => found == text,
@@ -321,6 +321,11 @@ fn ranges(operand: &Value) -> Option<Vec<(Bound<f64>, Bound<f64>)>> {
         }
     };
     operand.as_array().filter(|list| matches!(list.len(), 2 | 4))?.chunks(2).map(range).collect()
+}
+
+/// By character, so that a final sigma equals any other, and `ß` equals `SS`.
+fn fold_case(text: &str) -> String {
+    text.chars().flat_map(char::to_lowercase).flat_map(char::to_uppercase).collect()
 }
 
 /// A backslash escapes the next character.

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::{Call, Error, Response, check_name};
-use millrace_aws_model::dynamodb::{GetItemInput, GetItemOutput, QueryInput, ScanInput, ScanOutput, Select};
+use millrace_aws_model::dynamodb::{GetItemInput, GetItemOutput, QueryInput, ScanInput, Select};
 use millrace_leases::limits::PAGE_BYTES;
 use millrace_leases::{
     Command, Comparator, Condition, Consistency, Operand, Outcome, Page, Segment, Selection, Test, Value,
 };
 use millrace_security::{Operation, ResourceKind};
+use serde::Serialize;
 
 use crate::expression::Placeholders;
 use crate::names::{arn, authorize, decode, table_name};
 use crate::service::{DynamoDb, unexpected};
-use crate::values::{self, Attributes};
+use crate::values::{self, Attributes, LazyItem};
 
-/// A page, its decoded items, and the response.
+/// A page, one decoded item, and the response.
 const PAGE_MEMORY_BYTES: usize = 4 * PAGE_BYTES;
 const MAX_INDEX_NAME_LENGTH: usize = 255;
 
@@ -31,6 +32,17 @@ struct Listing {
     projection: Option<String>,
     select: Option<Select>,
     placeholders: Placeholders,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListingOutput<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    items: Option<Vec<LazyItem<'a>>>,
+    count: usize,
+    scanned_count: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_evaluated_key: Option<Attributes>,
 }
 
 fn consistency(is_consistent: Option<bool>) -> Consistency {
@@ -153,7 +165,7 @@ async fn list(service: &DynamoDb, mut call: Call, listing: Listing) -> Result<Re
         ));
     }
     let projection = projection.map(|text| placeholders.projection(&text)).transpose()?;
-    let filter = filter.map_or(Ok(Condition::ALWAYS), |text| placeholders.condition("FilterExpression", &text))?;
+    let filter = filter.map(|text| placeholders.condition("FilterExpression", &text)).transpose()?;
     let after = after.map(values::item).transpose()?;
 
     call.reserve(PAGE_MEMORY_BYTES).await?;
@@ -163,17 +175,18 @@ async fn list(service: &DynamoDb, mut call: Call, listing: Listing) -> Result<Re
             .await?;
 
     let mut items = Vec::new();
-    for encoded in &page.items {
-        let item = values::decode(encoded)?;
-        if filter.holds(&item) {
-            items.push(values::projected(item, projection.as_ref()));
+    for item in &page.items {
+        if let Some(filter) = &filter
+            && !filter.holds(&values::decode(item)?)
+        {
+            continue;
         }
+        items.push(LazyItem { item, projection: projection.as_ref() });
     }
 
-    // Query's output has the same members.
-    call.reply(&ScanOutput {
-        count: Some(items.len()),
-        scanned_count: Some(page.items.len()),
+    call.reply(&ListingOutput {
+        count: items.len(),
+        scanned_count: page.items.len(),
         items: Some(items).filter(|_| select != Some(Select::Count)),
         last_evaluated_key: page.last_key.map(values::attributes),
     })

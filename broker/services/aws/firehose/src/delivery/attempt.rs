@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use millrace_client::admin::status_text::PARTITIONED_OBJECT;
 use millrace_delivery::buckets::Object;
 use millrace_delivery::failure::{Code, Failure, blocking};
 use millrace_delivery::tenure::Tenure;
@@ -190,6 +191,16 @@ impl Attempt<'_> {
 
     /// Stores an object in the current bucket, unless an earlier attempt stored it in the planned one. Returns its URL.
     async fn store(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
+        let mut stored = self.store_once(planned, current, object).await;
+        if let Err(failure) = &mut stored
+            && planned.prefix.keys().next().is_some()
+        {
+            failure.message.insert_str(0, PARTITIONED_OBJECT);
+        }
+        stored
+    }
+
+    async fn store_once(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
         if self.is_retry && self.firehose.buckets.contains(&planned.bucket, &object.key).await? {
             return Ok(object_url(planned, &object));
         }

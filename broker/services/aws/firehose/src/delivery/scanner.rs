@@ -13,7 +13,7 @@ use millrace_kinesis::ShardId;
 
 use super::buffering::{Cutter, Limits};
 use super::source::{read_from, source_of, unpack};
-use crate::config::pipeline::Pipeline;
+use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
 use crate::record::{Record, now_ms};
 use crate::service::Firehose;
@@ -131,8 +131,13 @@ impl Scanner {
         // Retention deletes the expired records of a stream only some time later.
         let mut records = fetched.records.into_iter().peekable();
         let mut range = Range { partition, from, to: from, epoch };
-        if let (Some((shards, _)), SourceKind::Stream(_)) = (&shard, &stream.source.kind) {
-            let horizon_ms = shards.horizon_ms(&topic.cluster.image(), &topic.image()?.name);
+        if let SourceKind::Stream(_) = stream.source.kind {
+            let horizon_ms = match &shard {
+                Some((shards, _)) => shards.horizon_ms(&topic.cluster.image(), &topic.image()?.name),
+                // The whole shard has expired.
+                None if shard_end.is_some() => i64::MAX,
+                None => i64::MIN,
+            };
             while let Some(record) = records.next_if(|record| record.timestamp < horizon_ms) {
                 range.to = record.offset + 1;
             }
@@ -213,6 +218,8 @@ impl Scanner {
         }
         match self.plan_length() {
             0 => Err((interval / 4).clamp(MIN_POLL, MAX_POLL).min(interval.saturating_sub(age.unwrap_or_default()))),
+            // A handover completes the plan, and after a crash an endpoint gets all of it again.
+            _ if matches!(pipeline.target, Target::Endpoint(_)) => Ok(self.cutter.full.drain(..1).collect()),
             length => Ok(self.cutter.full.drain(..length).collect()),
         }
     }
