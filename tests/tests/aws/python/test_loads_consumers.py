@@ -10,10 +10,13 @@ import test_lease_tables_support as tables
 from test_lambda_support import Function, create, put, stream
 from test_loads import assert_served
 from test_loads_support import MIB, Watchdog
-from test_secured_support import CONSOLE, aws, error_code, sign_in
+from test_secured_support import CONSOLE, admin, aws, error_code, sign_in
 from test_support import wait_for
 
 PROTO = 'syntax = "proto3"; import "google/protobuf/any.proto";'
+
+for resource in ("topic own", "group own", "group __lambda.own"):
+    admin(f"acl add IAM:bob all {resource}")
 
 
 def register(topic, schema, kind):
@@ -40,16 +43,16 @@ def test_slow_functions():
 
     with Watchdog(128 * MIB):
         slow = [Function(f"slow{n}", lambda _: released.wait(120)) for n in range(5)]
-        uuids = [create("backlog", aws("bob", "lambda"), FunctionName=f"slow{n}") for n in range(5)]
+        uuids = [create("backlog", aws("admin", "lambda"), FunctionName=f"slow{n}") for n in range(5)]
         wait_for("the invocations", lambda: sum(len(it.events) for it in slow) >= 5)
 
         stream("own", "y" * 100_000)
         other = Function("own")
-        create("own", aws("alice", "lambda"))
+        create("own", aws("bob", "lambda"))
         other.receives("y" * 100_000)
 
     for uuid in uuids:
-        aws("bob", "lambda").delete_event_source_mapping(UUID=uuid)
+        aws("admin", "lambda").delete_event_source_mapping(UUID=uuid)
     released.set()
 
 
@@ -58,14 +61,14 @@ def test_full_lease_tables():
         item = {"leaseKey": {"S": str(key)}, "data": {"S": "x" * 390_000}}
         return error_code(client.put_item, TableName=table, Item=item) is None
 
-    bob, alice = aws("bob", "dynamodb"), aws("alice", "dynamodb")
+    heavy, other = aws("admin", "dynamodb"), aws("bob", "dynamodb")
     with Watchdog(96 * MIB):
         for table in ("first", "second", "third", "fourth"):
-            tables.create(table, bob)
-            assert not all(fits(bob, table, key) for key in range(100))
+            tables.create(table, heavy)
+            assert not all(fits(heavy, table, key) for key in range(100))
 
-        tables.create("own", alice)
-        assert fits(alice, "own", 0)
+        tables.create("own", other)
+        assert fits(other, "own", 0)
 
 
 def test_records_that_expand_in_the_console():
@@ -74,7 +77,7 @@ def test_records_that_expand_in_the_console():
         with urlopen(request) as response:
             return response.read().decode()
 
-    cookie = sign_in("bob")
+    cookie = sign_in("admin")
     deep = delimited(2, bytes(900_000))
     for _ in range(400):
         deep = delimited(1, delimited(1, b"/E") + delimited(2, deep))
