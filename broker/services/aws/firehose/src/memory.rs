@@ -1,4 +1,4 @@
-//! The memory of deliveries. Users take turns, and no task holds one while it waits for another.
+//! The memory of deliveries. Users take turns, and no task holds a reservation while it waits for another.
 
 use std::collections::HashMap;
 use std::pin::pin;

@@ -259,8 +259,8 @@ impl Test {
             Test::Equals(literal) if literal.is_f64() || leaf.is_f64() => literal.as_f64() == leaf.as_f64(),
             Test::Equals(literal) => literal == leaf,
             Test::Text { place, text, ignores_case } => leaf.as_str().is_some_and(|found| {
-                let lower = ignores_case.then(|| fold_case(found));
-                let found = lower.as_deref().unwrap_or(found);
+                let folded = ignores_case.then(|| fold_case(found));
+                let found = folded.as_deref().unwrap_or(found);
                 match place {
                     Place::Whole => found == text,
                     Place::Prefix => found.starts_with(text),
