@@ -304,36 +304,36 @@ impl GroupConsumer {
 
         loop {
             tokio::select! {
-                            biased;
-                            () = self.stop.asked() => return Ok(StopReason::Stopped),
-                            () = &mut unread => return Ok(StopReason::Done),
-                            () = idle.expired() => return Ok(StopReason::Done),
-                            _ = beat.tick() => {
-                                let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
-                                if !stays {
-                                    return Ok(StopReason::Rebalance);
-                                }
-                                printed.clear();
-                            }
-                            // A member without partitions waits for another member to leave.
-                            portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
-                                let Some(portions) = portions? else {
-                                    report_blocked(&reader);
-                                    return Ok(StopReason::Done);
-                                };
-                                let mut portions = VecDeque::from(portions);
-            while let Some(mut portion) = portions.pop_front() {
-                                    let decoded = self.printer.decode(&mut portion, &mut portions).await;
-                                    let end = self.printer.print(&portion)?;
-                                    idle.record(&portion);
-                                    printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
-                                    if end.is_some() {
-                                        return Ok(StopReason::Done);
-                                    }
-                                    decoded?;
-                                }
-                            }
+                biased;
+                () = self.stop.asked() => return Ok(StopReason::Stopped),
+                () = &mut unread => return Ok(StopReason::Done),
+                () = idle.expired() => return Ok(StopReason::Done),
+                _ = beat.tick() => {
+                    let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
+                    if !stays {
+                        return Ok(StopReason::Rebalance);
+                    }
+                    printed.clear();
+                }
+                // A member without partitions waits for another member to leave.
+                portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
+                    let Some(portions) = portions? else {
+                        report_blocked(&reader);
+                        return Ok(StopReason::Done);
+                    };
+                    let mut portions = VecDeque::from(portions);
+                    while let Some(mut portion) = portions.pop_front() {
+                        let decoded = self.printer.decode(&mut portion, &mut portions).await;
+                        let end = self.printer.print(&portion)?;
+                        idle.record(&portion);
+                        printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
+                        if end.is_some() {
+                            return Ok(StopReason::Done);
                         }
+                        decoded?;
+                    }
+                }
+            }
         }
     }
 }
