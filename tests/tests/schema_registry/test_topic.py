@@ -117,6 +117,13 @@ def test_a_second_migration_changes_no_id():
     assert [(it["id"], it["schema"]) for it in ok("GET", "/schemas")] == [(it["id"], it["schema"]) for it in before]
 
 
+def test_an_overwritten_version_does_not_free_its_id():
+    produce("_schemas", [schema("v", 1, 5), schema("v", 1, 6), schema("w", 1, 5, schema='"int"')])
+    assert "w" not in ok("GET", "/subjects")
+    assert "R5" in ok("GET", "/schemas/ids/5")["schema"]
+    assert code("GET", "/schemas/ids/6") == 40403
+
+
 def test_a_client_cannot_overwrite_a_version():
     def is_compacted():
         produce("_schemas", [entry({"keytype": "NOOP", "magic": 0}, None)], **{"linger.ms": 0})

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use millrace_log::Origin;
 use millrace_metadata::names::SCHEMAS;
-use millrace_metadata::{Command, NodeId, Reply};
+use millrace_metadata::{Command, ErrorCode, NodeId, Reply};
 use millrace_records::batch::set_offset_and_epoch;
 use millrace_records::record::Records;
 use millrace_records::{BatchView, OwnedRecord};
@@ -60,12 +60,15 @@ impl World {
         self.on_append(id, call, tp, appended, None);
     }
 
-    /// Stores the issued ids first. `None` without an active controller, or if the log's leader is deposed.
-    fn decide_schema(&mut self, tp: Tp, mut log: Replayed) -> Option<(Change, BytesMut)> {
-        let image = self.controller.image().clone();
-        if self.now < self.controller.down_until || image.partition(SCHEMAS, tp.1)?.leader_epoch != log.leader_epoch {
-            return None;
-        }
+    /// Stores the issued ids first. `None` if that fails, or if the leader has learnt of a later epoch.
+    fn decide_schema(&mut self, leader: NodeId, mut log: Replayed) -> Option<(Change, BytesMut)> {
+        // A deposed leader decides with its own metadata.
+        let images =
+            [Some(self.controller.image().clone()), self.node(leader).process.as_ref().map(|it| it.image.clone())];
+        let image = images
+            .into_iter()
+            .flatten()
+            .find(|image| image.partition(SCHEMAS, 0).is_some_and(|it| it.leader_epoch == log.leader_epoch))?;
 
         let snapshot = Snapshot::new(&image, log.state.clone(), log.end);
         if self.mutation != Some(Mutation::ForgetsIssuedIds) {
@@ -77,10 +80,17 @@ impl World {
         let (change, batch, totals) = self.schemas.decide(&log, number, now_ms, &mut self.rng);
 
         if totals != log.state.id_totals(&[]) {
+            if self.now < self.controller.down_until {
+                return None;
+            }
+
             let mut stored = issued_ids::change(&image, &snapshot, totals).unwrap().unwrap();
             stored.version = number;
             let reply = self.controller.submit(&Command::AlterDocuments { changes: vec![stored] }, now_ms);
-            assert!(matches!(reply, Reply::AlterDocuments(Ok(()))), "{reply:?}");
+            if let Reply::AlterDocuments(Err(error)) = reply {
+                assert_eq!(error.code, ErrorCode::InvalidUpdateVersion);
+                return None;
+            }
         }
         Some((change, batch))
     }
@@ -102,7 +112,7 @@ impl World {
                 }
 
                 let index = self.controller.index();
-                if let Some((change, batch)) = self.decide_schema(tp, *log) {
+                if let Some((change, batch)) = self.decide_schema(leader, *log) {
                     self.trace.record(self.now, format_args!("client {at}: {change:?}"));
                     self.clients[at].work = Work::Registry(Some(change));
 
