@@ -59,7 +59,7 @@ false
 {"b": {"c": [1, "x"]}, "a": [7]}
 {"b": {"d": 2}}"#;
 
-/// Their input is any value. jq aborts when it formats a time beyond its range.
+/// Their input is any value. jq aborts when it formats a time beyond its range, and its `fromdate` refuses an offset.
 const UNARY: &str = r#"empty
 not
 null, true, false, nan, infinite, -infinite
@@ -109,7 +109,7 @@ gmtime, localtime
 select(IN(1e17, 12345678901234567890) | not) | todate, todateiso8601, strflocaltime("%H"), strftime("%Y/%m/%d %j %a %b %e %-d %U %V %I%p %Z %z %F %T %%")
 gmtime | mktime
 mktime
-fromdate, fromdateiso8601
+select(. != "2024-03-05T10:00:00-05:00") | fromdate, fromdateiso8601
 strptime("%Y-%m-%dT%H:%M:%S%z") | ., mktime, strftime("%d %H")
 strptime("%Y-%m-%d")
 strptime("%d/%b/%Y:%H:%M:%S %z")

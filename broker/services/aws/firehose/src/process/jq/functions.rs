@@ -55,6 +55,7 @@ const FUNCTIONS: &[(&str, usize, RunPtr<Data>)] = &[
     ("now", 0, |_| bome(Ok(time::now()))),
     ("gmtime", 0, |cv| bome(time::gmtime(&cv.1))),
     ("mktime", 0, |cv| bome(time::mktime(&cv.1))),
+    ("fromdate", 0, |cv| bome(time::fromdate(&cv.1))),
     ("strftime", 1, |cv| unary(cv, time::strftime)),
     ("strptime", 1, |cv| unary(cv, time::strptime)),
     ("@csv", 0, |cv| bome(formats::csv(&cv.1))),

@@ -132,6 +132,24 @@ mod tests {
     }
 
     #[test]
+    fn times_may_have_a_fraction_and_an_offset() {
+        for (time, filter, expected) in [
+            ("2019-08-09T20:20:27.25Z", "fromdate", "1565382027.25"),
+            ("2019-08-09T15:20:27-05:00", "fromdateiso8601", "1565382027"),
+            ("2019-08-10T01:50:27.5+05:30", r#"fromdate | strftime("%d %H")"#, "09 20"),
+            ("2019-08-09T20:20:27.25Z", r#"strptime("%FT%T%.fZ") | tojson"#, "[2019,7,9,20,20,27.25,5,220]"),
+            ("2019-08-09T20:20:27-05:00", r#"strptime("%FT%T%:z") | mktime"#, "1565382027"),
+            ("2019-08-10T01:50:27.5+05:30", r#"strptime("%FT%T%.f%:z") | strftime("%d %H")"#, "10 01"),
+        ] {
+            let query = Query::compile(&format!("{{k: (.t | {filter})}}")).unwrap();
+            let record = format!(r#"{{"t": "{time}"}}"#);
+
+            assert_eq!(query.keys(record.as_bytes()).unwrap()["k"], expected, "{filter}");
+            assert!(query.keys(br#"{"t": "soon"}"#).unwrap_err().contains("does not match"), "{filter}");
+        }
+    }
+
+    #[test]
     fn access_to_the_broker_and_what_would_differ_from_jq_are_refused() {
         let nested = format!("{}.{}", "(".repeat(2000), ")".repeat(2000));
         for (query, expected) in [

@@ -111,6 +111,5 @@ def gsub($pattern; replacement): _replace($pattern; "g"; replacement);
 def localtime: gmtime;
 def strflocaltime($format): strftime($format);
 def todate: strftime("%Y-%m-%dT%H:%M:%SZ");
-def fromdate: strptime("%Y-%m-%dT%H:%M:%SZ") | mktime;
 def todateiso8601: todate;
 def fromdateiso8601: fromdate;

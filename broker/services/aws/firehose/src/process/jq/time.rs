@@ -1,4 +1,5 @@
 //! jq 1.6's date functions. Like jq, they call the C library, whose formats accept more than any crate's.
+//! Text that it refuses goes to jiff, which parsed all times in release 0.2.0.
 //!
 //! A broken-down time is `[year, month from 0, day, hour, minute, second, day of the week, day of the year]`.
 #![allow(unsafe_code)]
@@ -7,9 +8,13 @@ use std::ffi::{CStr, CString, c_int};
 use std::time::SystemTime;
 
 use jaq_core::Error;
+use jiff::Timestamp;
+use jiff::fmt::strtime;
+use jiff::tz::Offset;
 
 use super::value::{Outcome, Value};
 
+const ISO_FORMAT: &str = "%Y-%m-%dT%H:%M:%SZ";
 const BASE_YEAR: c_int = 1900;
 /// What `strftime` may write beyond the length of its format.
 const EXTRA_OUTPUT_BYTES: usize = 100;
@@ -89,10 +94,51 @@ pub fn strftime(value: Value, format: Value) -> Outcome {
     Ok(String::from_utf8_lossy(&output[..len]).as_ref().into())
 }
 
-/// Ignores the UTC offset of the text. What remains after a space becomes a ninth element.
+/// Unlike jq, also accepts a fraction and a UTC offset, and applies both.
+pub fn fromdate(value: &Value) -> Outcome {
+    match parse_with_libc(value, &ISO_FORMAT.into()) {
+        Ok(time) => mktime(&time),
+        Err(error) => {
+            let instant: Timestamp = value.as_str()?.parse().map_err(|_| error)?;
+            Ok(Value::Number(instant.as_microsecond() as f64 / 1e6))
+        }
+    }
+}
+
+/// Ignores the UTC offset of the text.
 pub fn strptime(value: Value, format: Value) -> Outcome {
-    let text = c_string(&value)?;
-    let c_format = c_string(&format)?;
+    match parse_with_libc(&value, &format) {
+        Ok(time) => Ok(time),
+        Err(error) => parse_with_jiff(value.as_str()?, format.as_str()?).map_err(|_| error),
+    }
+}
+
+/// Has directives that the C library lacks, such as `%.f` and `%:z`.
+fn parse_with_jiff(text: &str, format: &str) -> Result<Value, jiff::Error> {
+    let mut parsed = strtime::parse(format, text)?;
+    if parsed.iana_time_zone().is_none() {
+        parsed.set_offset(parsed.offset().or(Some(Offset::UTC)));
+    }
+
+    let local = parsed.to_zoned()?;
+    let time = libc::tm {
+        tm_year: c_int::from(local.year()) - BASE_YEAR,
+        tm_mon: c_int::from(local.month()) - 1,
+        tm_mday: local.day().into(),
+        tm_hour: local.hour().into(),
+        tm_min: local.minute().into(),
+        tm_sec: local.second().into(),
+        tm_wday: local.weekday().to_sunday_zero_offset().into(),
+        tm_yday: c_int::from(local.day_of_year()) - 1,
+        ..empty_time()
+    };
+    Ok(broken_down(&time, f64::from(local.subsec_nanosecond()) / 1e9).into_iter().collect())
+}
+
+/// What remains after a space becomes a ninth element.
+fn parse_with_libc(value: &Value, format: &Value) -> Outcome {
+    let text = c_string(value)?;
+    let c_format = c_string(format)?;
     let mut time = libc::tm { tm_wday: UNKNOWN_WEEKDAY, tm_yday: UNKNOWN_DAY_OF_YEAR, ..empty_time() };
 
     // SAFETY: both strings end in NUL. The result is null or points into `text`, which outlives `rest`.
