@@ -136,16 +136,18 @@ def test_openx_folds_all_keys_and_adapts_shapes():
     assert list(errors(objects("openx", "errors/"))) == [collision]
 
 
-def test_hive_keeps_map_keys_and_uses_only_its_formats():
+def test_hive_keeps_map_keys_and_reads_its_formats_and_epoch_times():
     table = serve_table(labels="map<string,string>", at="timestamp")
     hive = {"HiveJsonSerDe": {"TimestampFormats": ["yyyyMM", "yyyy-DDD"]}}
     table["DataFormatConversionConfiguration"]["InputFormatConfiguration"]["Deserializer"] = hive
     create("hive", **table)
-    put("hive", [{"labels": {"UserId": "A"}, "at": "202311"}, {"at": "2024-060"}, b'{"at": "202313"}'])
-    settle("hive", 2, 1)
+    epochs = [{"at": 1518033528}, {"at": 1518033528000}, {"at": "1518033528.0"}]
+    put("hive", [{"labels": {"UserId": "A"}, "at": "202311"}, {"at": "2024-060"}, *epochs, b'{"at": "202313"}'])
+    settle("hive", 5, 1)
     assert parquet_file("hive").read().to_pylist() == [
         {"labels": [("UserId", "A")], "at": datetime(2023, 11, 1, tzinfo=UTC)},
         {"labels": None, "at": datetime(2024, 2, 29, tzinfo=UTC)},
+        *[{"labels": None, "at": datetime(2018, 2, 7, 19, 58, 48, tzinfo=UTC)}] * 3,
     ]
 
 

@@ -206,17 +206,24 @@ impl Deserializer {
         let epoch = |scale| i64::try_from(scaled(text, scale)?.0).ok();
         let configured = |format: &String| if format == "millis" { epoch(3) } else { parse_time(format, text) };
 
+        if let Some(time) = self.timestamp_formats.iter().find_map(configured) {
+            return Some(time);
+        }
+
         match scaled(text, 0) {
-            Some((number, _)) if self.timestamp_formats.is_empty() => {
-                epoch(if number.abs() < MAX_EPOCH_SECONDS { 6 } else { 3 })
-            }
-            // Digits that fit no configured format are a malformed date, not an epoch time.
-            Some(_) => self.timestamp_formats.iter().find_map(configured),
-            None => (self.timestamp_formats.iter().find_map(configured))
-                .or_else(|| parse_iso(text))
-                .or_else(|| parse_time("%Y-%m-%d %H:%M:%S%.f", text)),
+            // With `yyyyMM`, 202313 is a malformed date, not a time in 1970.
+            Some(_) if self.timestamp_formats.iter().any(|format| writes_only_digits(format, text.len())) => None,
+            Some((number, _)) => epoch(if number.abs() < MAX_EPOCH_SECONDS { 6 } else { 3 }),
+            None => parse_iso(text).or_else(|| parse_time("%Y-%m-%d %H:%M:%S%.f", text)),
         }
     }
+}
+
+/// Whether a time in this format consists of `count` digits.
+fn writes_only_digits(format: &str, count: usize) -> bool {
+    let sample = jiff::civil::datetime(2000, 12, 31, 23, 59, 59, 999_000_000);
+    let written = BrokenDownTime::from(sample).to_string(format);
+    written.is_ok_and(|text| text.len() == count && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// The nearest value of the type. `None` for digits beyond its range.
@@ -323,7 +330,7 @@ mod tests {
 
         for text in ["1518033528.123", "1518033528123"] {
             assert_eq!(Deserializer::default().microseconds(text), Some(1_518_033_528_123_000), "{text}");
-            assert_eq!(deserializer.microseconds(text), None, "{text}");
+            assert_eq!(deserializer.microseconds(text), Some(1_518_033_528_123_000), "{text}");
         }
     }
 }
