@@ -12,9 +12,9 @@ macro_rules! structure {
         }
 
         const _: () = {
-            use serde::de::{Deserialize, MapAccess, Visitor};
+            use serde::de::{Deserialize, MapAccess, SeqAccess, Visitor};
             use $crate::decode::{Decode, Place, Seed, unvalidated};
-            use $crate::structure::{Reader, Structure};
+            use $crate::structure::{Reader, Structure, from_empty_list};
 
             #[allow(clippy::needless_update, reason = "only some declarations give every option")]
             static STRUCTURE: Structure = Structure {
@@ -29,7 +29,7 @@ macro_rules! structure {
                 const EXPECTED: &'static str = "an object";
 
                 fn decode<'de, D: serde::Deserializer<'de>>(deserializer: D, place: Place<'_>) -> Result<Self, D::Error> {
-                    deserializer.deserialize_map(place.seed::<Self>())
+                    deserializer.deserialize_struct(stringify!($type), &[], place.seed::<Self>())
                 }
             }
 
@@ -63,6 +63,10 @@ macro_rules! structure {
 
                 fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                     f.write_str($type::EXPECTED)
+                }
+
+                fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<$type, A::Error> {
+                    from_empty_list(list)
                 }
 
                 fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<$type, A::Error> {

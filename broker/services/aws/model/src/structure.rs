@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde::Deserializer;
-use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
+use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor};
 
 use crate::bounds::{ANY, Bounds};
-use crate::decode::{Decode, Place, Seed, Step};
+use crate::decode::{Decode, Place, Seed, Step, from_json};
 use crate::error::Problem;
 
 pub struct Member {
@@ -77,6 +77,16 @@ impl<T: Decode> Field for Option<T> {
     fn is_absent(&self) -> bool {
         self.is_none()
     }
+}
+
+/// Reads `[]` as a structure without required members. PHP writes an empty object so, and release 0.2.0 accepted it.
+pub fn from_empty_list<'de, T: Decode, A: SeqAccess<'de>>(mut list: A) -> Result<T, A::Error> {
+    if list.next_element::<IgnoredAny>()?.is_none()
+        && let Ok(empty) = from_json(b"{}")
+    {
+        return Ok(empty);
+    }
+    Err(A::Error::invalid_type(Unexpected::Seq, &T::EXPECTED))
 }
 
 pub enum Key {

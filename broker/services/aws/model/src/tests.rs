@@ -6,6 +6,7 @@ use crate::bounds::ANY;
 use crate::decode::{Decode, from_cbor, from_json};
 use crate::error::InputError;
 use crate::kinesis::{AddTagsToStreamInput, CreateStreamInput, PutRecordsInput};
+use crate::msk::BrokerNodeGroupInfo;
 use crate::values::Secret;
 
 structure!(Strict [strict: true, ignored: &["Hint"], unsupported: &[("Vpc", "omit it")]] {
@@ -78,4 +79,18 @@ fn only_requests_are_strict() {
 
     let stored: Strict = serde_json::from_value(json!({"Size": 10, "Vpc": {}, "Later": 1})).unwrap();
     assert_eq!(json!(stored), json!({"Size": 10}));
+}
+
+#[test]
+fn an_empty_json_list_is_an_empty_structure() {
+    let group = |storage: Value| {
+        let body = json!({"clientSubnets": ["a"], "instanceType": "kafka.m5.large", "storageInfo": storage});
+        from_json::<BrokerNodeGroupInfo>(body.to_string().as_bytes())
+    };
+
+    for storage in [json!([]), json!({"ebsStorageInfo": []})] {
+        assert!(group(storage).unwrap() == group(json!({})).unwrap());
+    }
+    assert_eq!(from_json::<Strict>(b"[]").unwrap().size, 5);
+    assert_eq!(group(json!([1])).err().unwrap().to_string(), "storageInfo must be an object");
 }
