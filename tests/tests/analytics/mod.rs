@@ -78,6 +78,11 @@ mod full {
     }
 
     #[test]
+    fn an_application_of_0_2_0_keeps_its_table_defaults() -> Result<()> {
+        machine()?.python("applications", "legacy_defaults")
+    }
+
+    #[test]
     fn windows_count_the_records_of_new_shards() -> Result<()> {
         machine()?.python("results", "windows_across_a_split")
     }

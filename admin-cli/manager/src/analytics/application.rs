@@ -67,6 +67,12 @@ pub struct Application {
     pub operations: Vec<Operation>,
     /// The last number given to a run, a snapshot, a jar or an operation.
     pub counter: u64,
+    /// As read from the record's file. Release 0.2.0 wrote none.
+    #[serde(default, skip_serializing)]
+    pub format_version: Option<u64>,
+    /// Whether tables that name a Kafka connector have the defaults of release 0.2.0 instead of Flink's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub legacy_table_defaults: bool,
 }
 
 /// Which snapshot a run starts from.

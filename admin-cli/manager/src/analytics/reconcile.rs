@@ -51,8 +51,15 @@ pub struct Applications {
 
 impl Applications {
     pub fn open(data_dir: &Path, keys: &Path, clusters: Arc<Clusters>) -> Result<Applications> {
+        let store: Store<Application> = Store::open(data_dir, "application")?;
+
+        // Release 0.3.0 writes the record at each start and after each exit of a runner, so it has not run these.
+        for application in store.list().iter().filter(|application| application.format_version.is_none()) {
+            store.set(&application.name, |record| record.legacy_table_defaults = true)?;
+        }
+
         Ok(Applications {
-            store: Store::open(data_dir, "application")?,
+            store,
             parsers: Semaphore::new(MAX_PARSERS),
             runners: Default::default(),
             s3_plugins: Default::default(),
@@ -178,7 +185,7 @@ impl Applications {
         }
 
         let launch = || {
-            let mut launch = files.launch(&runner, &level)?;
+            let mut launch = files.launch(application, &runner, &level)?;
             launch.env.extend(env);
             Ok(launch)
         };

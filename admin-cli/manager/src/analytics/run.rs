@@ -148,13 +148,15 @@ impl RunFiles {
     }
 
     /// Clears what the last process left.
-    pub fn launch(&self, runner: &Runner, log_level: &str) -> Result<Launch> {
+    pub fn launch(&self, application: &Application, runner: &Runner, log_level: &str) -> Result<Launch> {
         let temporary = self.dir.join("tmp");
         files::remove_dir(&temporary)?;
         files::create_dir(&temporary)?;
 
         let level = format!("-Dmillrace.log.level={log_level}");
-        Ok(runner.launch(&temporary, &[self.dir.join(RUNTIME)], &[&level]).args([self.dir.join("job.json")]))
+        // Not in `job.json`, which release 0.2.0 may have written for this run.
+        let defaults = format!("-Dmillrace.legacy.table.defaults={}", application.legacy_table_defaults);
+        Ok(runner.launch(&temporary, &[self.dir.join(RUNTIME)], &[&level, &defaults]).args([self.dir.join("job.json")]))
     }
 
     pub fn request(&self, request: Request) -> Result<()> {

@@ -161,6 +161,45 @@ def user_jar():
         application.delete()
 
 
+def legacy_defaults():
+    def create(name):
+        named = "'connector' = 'kafka', 'format' = 'json'"
+        columns = "(t TIMESTAMP(3), price DECIMAL(5, 0))"
+        sql = f"""
+            CREATE TABLE sales {columns} WITH ({named}, 'properties.group.id' = '{name}');
+            CREATE TABLE {name} {columns} WITH ({named});
+            INSERT INTO {name} SELECT t, price FROM sales"""
+        millrace("topic", "create", name, "--partitions", 1)
+        millrace("consume", "sales", "--group", name, "--count", 1)
+        return Application(manager, name, {"TextContent": sql})
+
+    def output(application):
+        assert application.start() is None
+        wait_for("the last row", lambda: "2026-01-02" in str(committed(application.name)), PATIENCE)
+        application.stop(Force=True)
+        return committed(application.name)
+
+    rows = [f'{{"t":"2026-01-0{day}T08:00:00","price":100}}' for day in (1, 2)]
+    with Broker(), Manager() as manager:
+        produce("sales", rows)
+        earlier = create("earlier")
+        later = create("later")
+
+        # Release 0.2.0 wrote no format version.
+        manager.kill()
+        file = DATA / "applications/earlier/record.json"
+        record = json.loads(file.read_text())
+        del record["format_version"]
+        file.write_text(json.dumps(record))
+
+        # The second start finds a record that has a version.
+        manager.start()
+        manager.kill()
+        manager.start()
+        assert output(earlier) == rows
+        assert [json.loads(row)["t"] for row in output(later)] == ["2026-01-02 08:00:00"]
+
+
 def reader(manager):
     manager.set_users({"reader": [allow("kinesisanalytics:Describe*")]})
     return manager.client("kinesisanalyticsv2", access_key("reader"))

@@ -41,6 +41,8 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
     private static final String KAFKA = "kafka";
     private static final String UPSERT = "upsert-kafka";
     private static final String FIREHOSE = "firehose";
+    /** Set for an application of release 0.2.0, where naming a Kafka connector changed no default. */
+    private static final boolean LEGACY_DEFAULTS = Boolean.getBoolean("millrace.legacy.table.defaults");
 
     private final Job job;
     private final Topics topics;
@@ -110,7 +112,7 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
         }
 
         options.putIfAbsent("scan.topic-partition-discovery.interval", interval + " ms");
-        if (namesConnector(table) && table.getOptions().containsKey("properties.group.id")) {
+        if (hasFlinkDefaults(table) && table.getOptions().containsKey("properties.group.id")) {
             // Flink starts at the group's offsets, and fails where it has none.
             options.putIfAbsent("properties.auto.offset.reset", "earliest");
         } else {
@@ -153,10 +155,13 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
                 && (format.endsWith("json") || INFERRED.equals(table.getComment()));
     }
 
-    /** Such a declaration was written for Flink, and keeps its defaults. */
-    private static boolean namesConnector(ResolvedCatalogTable table) {
+    /** A declaration that names its connector was written for Flink, and keeps its defaults. */
+    private static boolean hasFlinkDefaults(ResolvedCatalogTable table) {
         String connector = table.getOptions().get("connector");
-        return connector != null && (isKafka(table.getOptions()) || KinesisTable.CONNECTORS.contains(connector));
+        if (connector == null) {
+            return false;
+        }
+        return KinesisTable.CONNECTORS.contains(connector) || (isKafka(table.getOptions()) && !LEGACY_DEFAULTS);
     }
 
     /** Whether the table names this connector, and no jar of the user provides it. */
@@ -271,7 +276,7 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
             prefix = "value.";
         }
         options.putIfAbsent(prefix + "format", format);
-        if (format.equals("json") && !namesConnector(table)) {
+        if (format.equals("json") && !hasFlinkDefaults(table)) {
             options.putIfAbsent(prefix + TIMESTAMP_FORMAT, ISO);
             options.putIfAbsent(prefix + "json.encode.decimal-as-plain-number", "true");
         }
