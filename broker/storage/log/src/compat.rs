@@ -2,9 +2,9 @@
 
 use millrace_store::StoreError;
 
-use crate::PartitionLog;
 use crate::cleaner::{CleanError, Cleaned, CleaningPlan, Throttle};
 pub use crate::manager::LogRequest as Wanted;
+use crate::{LogError, PartitionLog};
 pub use millrace_records::{BatchView, Compression};
 
 pub mod batch {
@@ -40,6 +40,12 @@ impl PartitionLog {
     pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
         let start = self.logical_start();
         Some((start, self.try_epoch_of(current, start)?))
+    }
+
+    /// The max timestamp, in ms since 1970, of the local batch at or after `offset`. May block on disk.
+    pub fn timestamp_near(&self, offset: i64) -> Result<Option<i64>, LogError> {
+        let metas = self.index(offset.max(self.log_start()), 1)?;
+        Ok(metas.first().map(|meta| meta.max_timestamp).filter(|ms| *ms >= 0))
     }
 
     /// Epoch of the last batch, `None` if the log never had one.

@@ -128,3 +128,13 @@ fn the_cleaner_waits_for_the_minimum_compaction_lag() {
         |now_ms| replica.log.plan_cleaning(CleaningBounds::unreplicated(3), u64::MAX, now_ms).unwrap().is_some();
     assert_eq!([10_000, 10_999, 11_001].map(is_due), [false, false, true]);
 }
+
+#[test]
+fn timestamp_near_reports_only_record_timestamps() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir);
+    replica.append(0, &[7, NONE, 9]);
+
+    let found = [0, 1, 2, 3].map(|offset| replica.log.timestamp_near(offset).unwrap());
+    assert_eq!(found, [Some(7), None, Some(9), None]);
+}
