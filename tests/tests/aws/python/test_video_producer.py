@@ -24,17 +24,19 @@ class Signer(SigV4Auth):
         return signed
 
 
-def post(version, url, body, is_streaming=False, **headers):
+def post(version, url, body, is_streaming=False, agent="AWS-SDK-KVS-Producer/1.6.4", **headers):
     """The Host header has no port. The body of an upload is signed as empty."""
     headers = {name.replace("_", "-"): value for name, value in headers.items()}
-    headers |= {"host": urlsplit(url).hostname, "user-agent": "AWS-SDK-KVS-Producer/1.6.4"}
+    headers |= {"host": urlsplit(url).hostname}
+    if agent:
+        headers["user-agent"] = agent
     if is_streaming:
         headers |= {"connection": "keep-alive", "transfer-encoding": "chunked"}
     request = AWSRequest("POST", url, headers, data=b"" if is_streaming else body)
     Signer(Credentials("admin", "admin"), CONTROL, "eu-west-1").add_auth(request)
 
     Path("body").write_bytes(body)
-    command = ["curl", "-sS", f"--http{version}", "--cacert", "ca.pem", "--data-binary", "@body", url]
+    command = ["curl", "-sS", "-A", "", f"--http{version}", "--cacert", "ca.pem", "--data-binary", "@body", url]
     command += ["-w", "%{stderr}%{http_version} %{http_code}", "-H", "content-type: application/json"]
     command += [word for header in request.headers.items() for word in ("-H", ": ".join(header))]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -53,6 +55,9 @@ def test_uploads():
         create(stream)
         assert data_endpoint(version, stream) == ORIGIN
         assert data_endpoint(version, stream, x_forwarded_for="192.0.2.1") == "https://127.0.0.1"
+        assert data_endpoint(version, stream, agent="doorbell/1.0") == ORIGIN
+        for agent in (None, "millrace/0.3.0-dev", "millrace/1.0.0"):
+            assert data_endpoint(version, stream, agent=agent) == "https://127.0.0.1", agent
 
         headers = {
             "x_amzn_stream_name": stream,

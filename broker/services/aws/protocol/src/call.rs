@@ -89,8 +89,10 @@ impl Call {
         let host = host.ok_or_else(|| Error::invalid_argument("The request has no valid Host header."))?;
         let (scheme, default_port) = if self.peer.is_tls { ("https", 443) } else { ("http", 80) };
 
-        // AWS's C video producer never sends its port. The SDKs do, unless it is the default.
-        let may_omit_port = self.header(SDK_HEADER).is_none() && !origin::is_forwarded(&self.request);
+        // AWS's C video producer never sends its port. The SDKs and `millrace` do, unless it is the default.
+        // The producer's user agent is configurable, and `millrace` 0.2.0 sends none.
+        let is_millrace = self.header("user-agent").is_none_or(|agent| agent.starts_with("millrace/"));
+        let may_omit_port = !is_millrace && self.header(SDK_HEADER).is_none() && !origin::is_forwarded(&self.request);
         Ok(match self.peer.local_port {
             Some(port) if port != default_port && host.port().is_none() && may_omit_port => {
                 format!("{scheme}://{host}:{port}")
