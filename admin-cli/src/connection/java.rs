@@ -48,13 +48,17 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
             properties.extend(iam::SETTINGS.map(|(key, value)| (key.into(), value.into())))
         }
         Some((mechanism, credentials)) => {
-            let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            let user = escaped(&credentials.user);
-            let password = escaped(credentials.password.expose());
+            let user = escape_jaas(&credentials.user);
+            let password = escape_jaas(credentials.password.expose());
             let login = format!("{} required username=\"{user}\" password=\"{password}\";", jaas::module(*mechanism));
             properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
         }
     }
 
     Ok(properties)
+}
+
+/// Java's `StreamTokenizer` ends a quoted value at a quote, a line feed or a carriage return.
+fn escape_jaas(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
 }

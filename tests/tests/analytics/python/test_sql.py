@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 from test_analytics_support import Broker, committed, parse, produce, query
-from test_support import HOME, attempt, millrace, refused
+from test_support import AWKWARD_PASSWORD, HOME, attempt, millrace, refused
 
 ORDERS = [
     {"id": 1, "item": "tea", "price": 2.5, "user": {"name": "ann"}, "tags": ["a"], "at": "2026-01-01T00:00:01Z"},
@@ -124,11 +124,12 @@ def secured():
         ssl.ca.location=ca.pem
         sasl.mechanisms=SCRAM-SHA-512
         sasl.username=ann
-        sasl.password=hush"hush
     """)
-    with Broker("server.properties", "--add-scram", 'SCRAM-SHA-512=[name=ann,password=hush"hush]'):
+    with Broker("server.properties"):
+        millrace("user", "create", "ann", stdin=AWKWARD_PASSWORD)
         produce("orders", ORDERS[:1])
         sql = "SHOW CREATE TABLE orders; EXPLAIN SELECT * FROM orders; SELECT item FROM orders"
-        done = attempt("--command-config", "kcat.conf", "sql", "--bounded", "--verbose", sql)
+        client = "--command-config", "kcat.conf", f"-Xsasl.password={AWKWARD_PASSWORD}"
+        done = attempt(*client, "sql", "--bounded", "--verbose", sql)
         assert done.stdout.endswith("item\ntea\n"), (done.stdout, done.stderr[-3000:])
         assert "hush" not in done.stdout + done.stderr

@@ -7,7 +7,20 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from test_support import DATA, HOME, ON, Manager, admin, fails, lines, millrace, refused, status, wait_for
+from test_support import (
+    AWKWARD_PASSWORD,
+    DATA,
+    HOME,
+    ON,
+    Manager,
+    admin,
+    fails,
+    lines,
+    millrace,
+    refused,
+    status,
+    wait_for,
+)
 
 SECRET = "correct horse"
 
@@ -207,10 +220,12 @@ def secured_by_scram():
         (HOME / "worker.properties").write_text(f"sasl.jaas.config={login}")
         millrace(*sink("managed"), "--cluster", "safe", "--worker-config", "worker.properties")
 
-        scram = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=alice"]
-        scram += ["sasl.password=wonderland", f"ssl.ca.location={DATA}/clusters/safe/ca.pem"]
+        millrace(*admin("safe"), "user", "create", "bob", stdin=AWKWARD_PASSWORD)
+        scram = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=bob"]
+        scram += [f"ssl.ca.location={DATA}/clusters/safe/ca.pem"]
         (HOME / "client.properties").write_text("\n".join(scram))
-        millrace("-b", manager.bootstrap(cluster, "SaslScram"), "--command-config", "client.properties", *sink("given"))
+        client = "--command-config", "client.properties", f"-Xsasl.password={AWKWARD_PASSWORD}"
+        millrace("-b", manager.bootstrap(cluster, "SaslScram"), *client, *sink("given"))
         for name in ("managed", "given"):
             wait_for("the record", lambda name=name: lines(HOME / f"{name}.txt") == ["one"])
             millrace("connector", "delete", name, "--yes")

@@ -21,6 +21,8 @@ DATA = HOME / ".local/share/millrace/manager"
 PLAINTEXT = {"EncryptionInTransit": {"ClientBroker": "PLAINTEXT"}}
 ON, OFF = {"Enabled": True}, {"Enabled": False}
 MASK = "********"
+# Needs escapes in JAAS, in a properties file, in SQL and in a shell.
+AWKWARD_PASSWORD = "hush \"'\\n\r$HOME ${x} é€😀;\\"
 # Without jars a connector stays failed, and the test needs no Java.
 OFFLINE = {"MILLRACE_OFFLINE": "1"}
 MANAGE = ["kafka:*", "kafkaconnect:*", "kinesisanalytics:*"]
