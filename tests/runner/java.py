@@ -39,6 +39,7 @@ PROGRAMS = [
     Program("tests/tests/share_groups", KAFKA),
     Program("tests/tests/applications/streams", KAFKA),
     Program("tests/src/chaos", KAFKA),
+    Program("tests/tests/generated/verifiers", KAFKA),
     Program("tests/tests/applications/flink"),
     Program(f"{CONNECT}/src", f"{CONNECT}/pom.xml"),
     Program(f"{FLINK}/1.20/src", f"{FLINK}/1.20/pom.xml", shared=f"{FLINK}/src"),

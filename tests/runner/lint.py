@@ -72,6 +72,7 @@ def quick_checks() -> list[Check]:
         partial(check, "AWS models", ["python3", "tools/aws_models.py", "--check"]),
         partial(go_vet, "tests/matrix/drivers/go"),
         partial(go_vet, "tests/suites/secured/franz"),
+        partial(go_vet, "tests/tests/generated/verifiers"),
         partial(go_vet, "tests/tests/schema_registry/go"),
         *(partial(java.compile_strictly, program) for program in java.PROGRAMS),
         partial(nextest, "-p", "millrace-tidy"),

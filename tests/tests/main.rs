@@ -27,6 +27,7 @@ mod decisions;
 mod dynamic_settings;
 mod files;
 mod full_disk;
+mod generated;
 mod growth;
 mod holding_proxy;
 mod hostile;

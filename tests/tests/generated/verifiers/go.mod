@@ -1,0 +1,3 @@
+module millrace-verify
+
+go 1.26.0
