@@ -86,6 +86,8 @@ pub struct ClusterSnapshot {
     targets: Racks,
     /// The brokers that have replicas, but are not registered.
     removed: BTreeSet<i32>,
+    /// The registered brokers that have replicas, but are down.
+    down: BTreeSet<i32>,
     /// The current leader of each partition whose preferred replica could lead it, but does not.
     displaced: BTreeMap<TopicPartition, i32>,
 }
@@ -121,7 +123,11 @@ impl ClusterSnapshot {
         }
 
         let removed = brokers::unregistered(client, &metadata).await?;
-        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets, removed, displaced })
+        let all = placed(&metadata, &moving);
+        let mut down: BTreeSet<i32> = all.iter().flat_map(|placed| placed.replicas.iter().copied()).collect();
+        down.retain(|id| !removed.contains(id) && metadata.brokers.iter().all(|broker| broker.node_id.0 != *id));
+
+        Ok(ClusterSnapshot { all, bytes, targets, removed, down, displaced })
     }
 
     /// Plans the requested rebalance.
@@ -225,6 +231,7 @@ impl ClusterSnapshot {
             moves,
             brokers,
             operations: Vec::new(),
+            down: self.down.clone(),
         }
     }
 }
@@ -258,6 +265,8 @@ pub struct Plan {
     brokers: Vec<Broker>,
     /// Operations still running when the command returned.
     pub operations: Vec<i64>,
+    #[serde(skip)]
+    down: BTreeSet<i32>,
 }
 
 /// A partition whose replicas or leader change.
@@ -321,8 +330,15 @@ impl Row for Broker {
 
 impl Render for Plan {
     fn page(&self, page: &mut Page) {
+        for id in &self.down {
+            page.line(format_args!(
+                "broker {id} is down, and keeps its replicas; `millrace broker drain {id}` moves them"
+            ));
+        }
+
         if self.moves.is_empty() {
-            page.line("the cluster is balanced; nothing needs to move");
+            let subject = if self.down.is_empty() { "the cluster is" } else { "the running brokers are" };
+            page.line(format_args!("{subject} balanced; nothing needs to move"));
             return;
         }
 

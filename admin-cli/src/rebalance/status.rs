@@ -123,15 +123,14 @@ impl Subcommand for Cancel {
         let client = cx.cluster().await?;
         let dry_run = self.only.dry_run;
         let reassignments = non_drain_moves(client).await?;
-        let limited = throttle::limited(client).await?;
-        let open = if exist(client).await? { operations(client, None).await? } else { Vec::new() };
+        let has_operations = exist(client).await?;
+        let open = if has_operations { operations(client, None).await? } else { Vec::new() };
         let open = open.into_iter().filter(|operation| !operation.is_over());
-        let (open, others): (Vec<_>, Vec<_>) = open.partition(|operation| operation.kind == "rebalance");
-        let drains = others.iter().any(|operation| operation.kind == "drain");
-        let open: Vec<i64> = open.iter().map(|operation| operation.id).collect();
+        let open: Vec<i64> =
+            open.filter(|operation| operation.kind == "rebalance").map(|operation| operation.id).collect();
 
-        // A drain continues with its throttle.
-        let limited = if drains { BTreeSet::new() } else { limited };
+        // An operation removes its own throttle, so any other is the operator's.
+        let limited = if has_operations { BTreeSet::new() } else { throttle::limited(client).await? };
         if !dry_run {
             // Cancel the newest first, so that cancelling one does not start the next.
             for id in open.iter().rev() {
@@ -145,9 +144,8 @@ impl Subcommand for Cancel {
                 cancel(client, &left).await?;
             }
 
-            let still = throttle::limited(client).await?;
-            if !drains && !still.is_empty() {
-                throttle::lift(client, &still, true).await?;
+            if !limited.is_empty() {
+                throttle::lift(client, &limited, true).await?;
             }
         }
 

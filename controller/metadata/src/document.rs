@@ -42,6 +42,8 @@ pub const DELETED_LINKS_PREFIX: &str = "link/deleted/";
 pub const REGISTRY_KEY_PREFIX: &str = "registry/";
 /// Followed by the id of a broker that has `schema.registry.listeners`.
 pub const REGISTRY_BROKER_PREFIX: &str = "registry/brokers/";
+/// Begins the keys of the throttles that operations have set.
+pub const THROTTLE_KEY_PREFIX: &str = "throttle/";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

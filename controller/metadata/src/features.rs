@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::document::{LINK_KEY_PREFIX, REGISTRY_KEY_PREFIX};
+use crate::document::{LINK_KEY_PREFIX, REGISTRY_KEY_PREFIX, THROTTLE_KEY_PREFIX};
 use crate::error::{ApiError, ErrorCode};
 use crate::image::Image;
 pub use crate::levels::*;
@@ -40,7 +40,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: CONFIRMED_POSITIONS, default: CONFIRMED_POSITIONS },
+    Feature { name: MILLRACE_VERSION, min: 0, max: SAVED_THROTTLES, default: SAVED_THROTTLES },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -141,6 +141,9 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         }
         Record::Document(document) if document.key.starts_with(REGISTRY_KEY_PREFIX) => {
             Some((MILLRACE_VERSION, CONFIRMED_POSITIONS))
+        }
+        Record::Document(document) if document.key.starts_with(THROTTLE_KEY_PREFIX) => {
+            Some((MILLRACE_VERSION, SAVED_THROTTLES))
         }
         Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
         Record::ReplicaLogs { logs, .. } if !logs.trims.is_empty() => Some((MILLRACE_VERSION, ONE_HISTORY)),

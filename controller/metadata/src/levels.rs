@@ -61,3 +61,6 @@ pub const LINK_COMPARISONS: i16 = 21;
 /// The [`MILLRACE_VERSION`] level at which sequence numbers and the positions of deliveries have leader epochs, a stream
 /// stores its horizon, and the metadata has the schema registry's brokers and its highest id.
 pub const CONFIRMED_POSITIONS: i16 = 22;
+
+/// The [`MILLRACE_VERSION`] level at which an operation stores the throttles that it replaces.
+pub const SAVED_THROTTLES: i16 = 23;

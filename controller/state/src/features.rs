@@ -6,6 +6,7 @@ use millrace_metadata::record::{ControllerRegistration, FeatureRange};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, Record};
 
 use crate::election::sweep_topics;
+use crate::operations::adopt_throttles;
 use crate::{Cx, Draft, documents};
 
 /// A quorum member, as consulted for a feature update.
@@ -43,6 +44,9 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
 
         if change.name == features::MILLRACE_VERSION && reached.contains(&features::CONFIRMED_POSITIONS) {
             documents::store_upgrade_epochs(draft);
+        }
+        if change.name == features::MILLRACE_VERSION && reached.contains(&features::SAVED_THROTTLES) {
+            adopt_throttles(draft);
         }
         if change.name == features::ELIGIBLE_LEADER_REPLICAS {
             sweep_topics(draft, cx.defaults, None, |p| !p.elr.is_empty());

@@ -252,9 +252,9 @@ public final class Tools {
         tool("quorum_replication_readable", "ms ago", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "describe", "--replication", "--human-readable");
         refused("quorum_remove_unknown", "VoterNotFound|is not a voter", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "remove-controller", "--controller-id", 99, "--controller-directory-id", "4L6g3nShT-eMCtK--X86sw");
         tool("features", "metadata.version\\s.*FinalizedVersionLevel: 4.3-IV0", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
-        tool("features_own_describe", "millrace.version\\s+SupportedMinVersion: 0\\s+SupportedMaxVersion: 22\\s+FinalizedVersionLevel: 22\\s", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
-        tool("features_own_upgrade", "millrace.version was upgraded to 22", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=22");
-        tool("features_dry_run", "millrace.version can be upgraded to 22", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=22", "--dry-run");
+        tool("features_own_describe", "millrace.version\\s+SupportedMinVersion: 0\\s+SupportedMaxVersion: 23\\s+FinalizedVersionLevel: 23\\s", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
+        tool("features_own_upgrade", "millrace.version was upgraded to 23", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=23");
+        tool("features_dry_run", "millrace.version can be upgraded to 23", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=23", "--dry-run");
         refused("features_downgrade_own", "millrace.version", TOOLS + "FeatureCommand", s, ADDRESS, "downgrade", "--feature", "millrace.version=1");
         tool("features_disable_dry_run", "eligible.leader.replicas.version can be disabled", TOOLS + "FeatureCommand", s, ADDRESS, "disable", "--feature", "eligible.leader.replicas.version", "--dry-run");
         Path election = file("{\"partitions\":[{\"topic\":\"" + TOPIC + "\",\"partition\":0}]}");

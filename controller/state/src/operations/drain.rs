@@ -7,7 +7,7 @@ use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::health::{lost_brokers, must_wait};
+use super::health::{lost_brokers, must_wait, offline_remainder};
 use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
@@ -40,7 +40,11 @@ pub(super) fn plan(
         }));
     }
 
+    // The other partitions of a lost broker lack a replica now, so they move first.
+    let mut hosted = indexed(image.topics()).filter(|(_, _, partition)| partition.replicas.contains(&id));
+    let is_urgent = !broker.is_active() && hosted.any(|(_, _, p)| p.has_leader() && !is_unmovable(image, p, id));
     if holder.dir.is_none()
+        && !is_urgent
         && let Some((partition, factor)) = unmovable_partition(image, id)
     {
         let why = format!(
@@ -148,11 +152,21 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     });
 
     // Wait until the new replicas of the current batch are in sync.
-    let moving =
-        draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(|p| p.removing.contains(&broker)));
-    if moving {
+    if indexed(draft.image().topics()).any(|(_, _, p)| p.removing.contains(&broker) && p.has_leader()) {
         return;
     }
+
+    // The rest may stay offline for good, and must not block the drain of another broker. This one stays drained.
+    let mut queued = image.operations().iter().filter(|other| !other.state.is_finished() && !other.paused);
+    if !operation.paused
+        && queued.any(|other| other.id != operation.id)
+        && let Some(why) = offline_remainder(draft.image(), broker)
+    {
+        operation.state = OperationState::Failed;
+        operation.reason = why;
+        return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
+    }
+
     if must_wait(draft.image(), operation, cx.defaults) {
         return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
     }
@@ -196,18 +210,22 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
     let lost = lost_brokers(draft.image());
     let mut moves = Vec::new();
     let mut left = false;
+    let mut unplaced = None;
 
-    for (topic, partition, p) in indexed(draft.image().topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
+    'partitions: for (topic, partition, p) in
+        indexed(draft.image().topics()).filter(|(_, _, p)| p.replicas.contains(&broker))
+    {
         left = true;
-        // Another reassignment is in progress.
-        if p.is_reassigning() {
+        if p.is_reassigning() || !p.has_leader() {
             continue;
         }
         let mut target = p.clone();
         for leaving in p.replicas.iter().filter(|id| **id == broker || lost.contains(id)) {
             let Some(replicas) = loads.replace(&target, *leaving, cx.rng) else {
-                let why = format!("{}-{partition} finds no other broker with room for it", topic.name);
-                return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, why));
+                unplaced.get_or_insert_with(|| {
+                    format!("{}-{partition} finds no other broker with room for it", topic.name)
+                });
+                continue 'partitions;
             };
             target.replicas = replicas.into_iter().collect();
         }
@@ -217,6 +235,11 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
         if moves.len() >= BATCH_PARTITIONS {
             break;
         }
+    }
+
+    // The drain fails only after all other partitions have moved.
+    if let Some(why) = unplaced.filter(|_| moves.is_empty()) {
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, why));
     }
 
     for ((topic, partition), result) in reassignment::partitions(draft, &moves, false, cx.defaults) {

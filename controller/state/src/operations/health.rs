@@ -1,26 +1,35 @@
 //! Checks whether the cluster can tolerate a broker restart or a replica move.
 
-use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind};
+use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind, OperationState};
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 
 use crate::Defaults;
 use crate::draft::{indexed, min_isr};
 
+/// The partitions that a reason names.
+const NAMES_MAX: usize = 10;
+
 /// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
 /// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
 pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaults) -> Option<String> {
-    problem_without(image, ignored, &[], defaults)
+    problem_without(image, ignored, &[], |_| true, defaults)
 }
 
-/// As [`health_problem`]. The `lost` brokers are exempt too.
-fn problem_without(image: &Image, ignored: &IgnoredBrokers, lost: &[NodeId], defaults: &Defaults) -> Option<String> {
+/// As [`health_problem`]. The `lost` brokers are exempt too, and only the partitions that `counts` selects matter.
+fn problem_without(
+    image: &Image,
+    ignored: &IgnoredBrokers,
+    lost: &[NodeId],
+    counts: impl Fn(&PartitionImage) -> bool,
+    defaults: &Defaults,
+) -> Option<String> {
     let is_ignored = |id: &NodeId| ignored.contains(*id) || lost.contains(id);
     if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !is_ignored(&broker.id)) {
         let id = broker.id;
         return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
 
-    indexed(image.topics()).find_map(|(topic, index, partition)| {
+    indexed(image.topics()).filter(|(_, _, partition)| counts(partition)).find_map(|(topic, index, partition)| {
         if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
             return None;
         }
@@ -59,8 +68,32 @@ pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) ->
         return Some(why);
     }
 
-    let lost = if drained_broker(&operation.kind).is_some() { lost_brokers(image) } else { Vec::new() };
-    problem_without(image, &operation.kind.ignored_brokers(image), &lost, defaults)
+    let ignored = operation.kind.ignored_brokers(image);
+    let Some(broker) = drained_broker(&operation.kind) else { return health_problem(image, &ignored, defaults) };
+
+    // A replica that is catching up goes first. An offline partition copies nothing, so it delays no other.
+    let problem = problem_without(image, &ignored, &lost_brokers(image), PartitionImage::has_leader, defaults);
+    problem.or_else(|| offline_remainder(image, broker).filter(|_| operation.state == OperationState::Running))
+}
+
+/// Names the partitions of a broker if all of them are offline.
+pub(super) fn offline_remainder(image: &Image, broker: NodeId) -> Option<String> {
+    let mut names = Vec::new();
+    for (topic, index, partition) in indexed(image.topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
+        if partition.has_leader() {
+            return None;
+        }
+        names.push(format!("{}-{index}", topic.name));
+    }
+
+    let count = names.len();
+    names.truncate(NAMES_MAX);
+    (count > 0).then(|| {
+        format!(
+            "{count} partition(s) have no leader to copy from, such as {}; start broker {broker}, or delete their topics",
+            names.join(", ")
+        )
+    })
 }
 
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {

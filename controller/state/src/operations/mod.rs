@@ -7,6 +7,7 @@ mod drain;
 mod health;
 mod leaders;
 mod rebalance;
+mod saved_throttles;
 mod throttle;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use millrace_metadata::operation::{
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 pub use self::health::{health_problem, unavailable_broker, wait_reason};
+pub(crate) use self::throttle::adopt_throttles;
 use crate::draft::indexed;
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Defaults, Draft, reassignment};
@@ -151,6 +153,7 @@ fn save(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
         }
     }
     draft.push(Record::Operation(Box::new(operation)));
+    saved_throttles::remove_leftovers(draft);
 }
 
 /// Cancels the reassignments of the partitions that `selects` selects.

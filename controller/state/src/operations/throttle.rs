@@ -3,10 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
+use millrace_metadata::config::list_items;
+use millrace_metadata::operation::{OperationKind, OperationState};
 use millrace_metadata::{ConfigResource, Image, NodeId, ResourceKind};
 
-use crate::{Defaults, Draft, configs};
+use super::saved_throttles::Throttle;
+use crate::{Defaults, Draft};
 
 /// Broker settings.
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
@@ -14,17 +16,18 @@ const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replica
 const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
 const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
 /// The broker setting for moves between log directories.
-const MOVES: [&str; 1] = ["replica.alter.log.dirs.io.max.bytes.per.second"];
+const MOVES: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
-/// Sets `keys` on one resource, or deletes them if `value` is `None`.
-fn change(kind: ResourceKind, name: &str, keys: &[&str], value: Option<&str>) -> ConfigChange {
-    let ops = keys.iter().map(|key| op(key, value)).collect();
-    ConfigChange { resource: ConfigResource::new(kind, name), ops, replace: false }
+fn of_broker(broker: NodeId, key: &'static str) -> Throttle {
+    Throttle { resource: ConfigResource::new(ResourceKind::Broker, broker.to_string()), key }
 }
 
-fn op(key: &str, value: Option<&str>) -> ConfigOp {
-    let op = if value.is_some() { ConfigOpKind::Set } else { ConfigOpKind::Delete };
-    ConfigOp { key: key.to_owned(), op, value: value.map(str::to_owned) }
+fn of_topic(topic: &str, key: &'static str) -> Throttle {
+    Throttle { resource: ConfigResource::topic(topic), key }
+}
+
+fn all_rates(image: &Image) -> Vec<Throttle> {
+    image.brokers().flat_map(|broker| RATES.map(|key| of_broker(broker.id, key))).collect()
 }
 
 /// Throttles the reassignments of these topics on every broker. `None` removes the throttle.
@@ -41,7 +44,7 @@ pub(super) fn topics<'a>(
     }
 }
 
-/// Sets or deletes the rates of each broker. `replaces` gets a rate's present value, and decides whether it changes.
+/// Sets or restores the rates of each broker. `replaces` gets a rate's present value, and decides whether it changes.
 pub(super) fn rates(
     draft: &mut Draft,
     bytes_per_second: Option<i64>,
@@ -49,16 +52,11 @@ pub(super) fn rates(
     defaults: &Defaults,
 ) {
     let rate = bytes_per_second.map(|rate| rate.to_string());
-    let mut changes = Vec::new();
-    for broker in draft.image().brokers() {
-        let name = broker.id.to_string();
-        let resource = ConfigResource::new(ResourceKind::Broker, &name);
-        let keys: Vec<&str> = RATES.into_iter().filter(|key| replaces(value(draft.image(), &resource, key))).collect();
-        changes.push(change(ResourceKind::Broker, &name, &keys, rate.as_deref()));
+    for throttle in all_rates(draft.image()) {
+        if replaces(throttle.value(draft.image())) {
+            throttle.set(draft, rate.as_deref(), defaults);
+        }
     }
-
-    // Cannot fail: the resources exist and the values are valid.
-    drop(configs::alter(draft, &changes, defaults));
 }
 
 /// Lists the partitions of these topics that are being reassigned as throttled, or none if `is_throttled` is false. The
@@ -69,23 +67,30 @@ pub(super) fn replicas<'a>(
     is_throttled: bool,
     defaults: &Defaults,
 ) {
-    let image = draft.image();
+    let image = draft.image().clone();
     let names: BTreeSet<&str> = names.collect();
-    let mut changes = Vec::new();
+
     for topic in names.into_iter().filter_map(|name| image.topic(name)) {
         let moving = topic.partitions.iter().enumerate().filter(|(_, p)| is_throttled && !p.adding.is_empty());
         let leaders = replica_list(moving.clone().map(|(index, p)| (index, &p.replicas[..])));
         let followers = replica_list(moving.map(|(index, p)| (index, &p.adding[..])));
 
-        let resource = ConfigResource::new(ResourceKind::Topic, &*topic.name);
-        let lists = [(LEADER_REPLICAS, leaders), (FOLLOWER_REPLICAS, followers)];
-        if lists.iter().any(|(key, list)| value(image, &resource, key) != list.as_deref()) {
-            let ops = lists.iter().map(|(key, list)| op(key, list.as_deref())).collect();
-            changes.push(ConfigChange { resource, ops, replace: false });
+        for (key, list) in [(LEADER_REPLICAS, leaders), (FOLLOWER_REPLICAS, followers)] {
+            let throttle = of_topic(&topic.name, key);
+            let operators = throttle.operators_value(&image).unwrap_or_default();
+            throttle.set(draft, list.map(|list| union(&operators, &list)).as_deref(), defaults);
         }
     }
+}
 
-    drop(configs::alter(draft, &changes, defaults));
+/// The operator's replicas stay throttled during an operation.
+fn union(operators: &str, own: &str) -> String {
+    let mut items = list_items(operators);
+    let listed: BTreeSet<&str> = items.iter().copied().collect();
+    if !listed.contains("*") {
+        items.extend(own.split(',').filter(|item| !listed.contains(item)));
+    }
+    items.join(",")
 }
 
 /// Such as `0:1,0:2,3:1`. `None` if it is empty.
@@ -94,15 +99,35 @@ fn replica_list<'a>(partitions: impl Iterator<Item = (usize, &'a [NodeId])>) -> 
     Some(entries.collect::<Vec<_>>().join(",")).filter(|list| !list.is_empty())
 }
 
-fn value<'a>(image: &'a Image, resource: &ConfigResource, key: &str) -> Option<&'a str> {
-    image.config(resource)?.get(key).map(|value| &**value)
-}
-
 /// Throttles the broker's moves between log directories. `None` removes the throttle.
 pub(super) fn moves(draft: &mut Draft, broker: NodeId, bytes_per_second: Option<i64>, defaults: &Defaults) {
     if bytes_per_second != Some(0) {
         let rate = bytes_per_second.map(|rate| rate.to_string());
-        let changes = [change(ResourceKind::Broker, &broker.to_string(), &MOVES, rate.as_deref())];
-        drop(configs::alter(draft, &changes, defaults));
+        of_broker(broker, MOVES).set(draft, rate.as_deref(), defaults);
+    }
+}
+
+/// At the upgrade to level 23, keeps the throttles of running operations from passing as the operator's.
+pub(crate) fn adopt_throttles(draft: &mut Draft) {
+    let image = draft.image().clone();
+    let mut topics = BTreeSet::new();
+
+    for operation in image.operations().iter().filter(|operation| operation.state == OperationState::Running) {
+        match &operation.kind {
+            OperationKind::Drain { location, bytes_per_second: 1.., .. } if location.dir.is_some() => {
+                of_broker(location.broker, MOVES).adopt(draft);
+            }
+            OperationKind::Drain { throttled_topics, .. } => topics.extend(throttled_topics),
+            OperationKind::Rebalance { left, pace, .. } if pace.bytes_per_second > 0 => {
+                topics.extend(left.iter().map(|placement| &placement.topic));
+            }
+            OperationKind::Rebalance { .. } | OperationKind::Apply { .. } => {}
+        }
+    }
+
+    let rates = if topics.is_empty() { Vec::new() } else { all_rates(&image) };
+    let lists = topics.iter().flat_map(|topic| [LEADER_REPLICAS, FOLLOWER_REPLICAS].map(|key| of_topic(topic, key)));
+    for throttle in lists.chain(rates) {
+        throttle.adopt(draft);
     }
 }

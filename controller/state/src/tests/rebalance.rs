@@ -1,12 +1,14 @@
 //! Rebalance operations: batching, throttling and cancellation.
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
+use millrace_metadata::features::{MILLRACE_VERSION, SAVED_THROTTLES};
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{
     AUTO_REBALANCE, OperationAction, OperationCommand, OperationState, Placement, RebalanceLimits, ReplicaLocation,
 };
-use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, NodeId, Reply, ResourceKind};
+use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, NodeId, Record, Reply, ResourceKind};
 
+use super::features::raise;
 use super::operations::catch_up;
 use super::{Cluster, code};
 
@@ -279,4 +281,32 @@ fn a_waiting_automatic_rebalance_does_not_block_the_drain_of_a_lost_broker() {
     cluster.advance();
     assert_eq!(cluster.operation(id).state, OperationState::Cancelled);
     assert_eq!(cluster.operation(drain).state, OperationState::Running);
+}
+
+#[test]
+fn a_rate_that_the_operator_sets_during_a_rebalance_stays() {
+    let mut cluster = uneven();
+    let id = cluster.operate(rebalance(vec![placement(0, &[1, 3])], 1)).unwrap();
+    cluster.advance();
+
+    let key = "leader.replication.throttled.rate";
+    cluster.image.apply(&Record::config(ConfigResource::new(ResourceKind::Broker, "1"), key, Some("7".to_owned())));
+    cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Name("t".to_owned())] });
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
+
+    assert_eq!(setting(&cluster, ResourceKind::Broker, "1", key).unwrap(), "7");
+    assert_eq!((limits(&cluster), cluster.image.documents().bytes()), (1, 0));
+}
+
+#[test]
+fn a_rebalance_that_spans_the_upgrade_removes_its_throttles() {
+    let mut cluster = uneven();
+    cluster.image.apply(&Record::FeatureLevel { name: MILLRACE_VERSION.to_owned(), level: SAVED_THROTTLES - 1 });
+    let id = cluster.operate(rebalance(vec![placement(0, &[1, 3])], 1)).unwrap();
+    cluster.advance();
+    assert_eq!((limits(&cluster), cluster.image.documents().bytes()), (10, 0));
+
+    raise(&mut cluster, SAVED_THROTTLES).unwrap();
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
+    assert_eq!((limits(&cluster), cluster.image.documents().bytes()), (0, 0));
 }
