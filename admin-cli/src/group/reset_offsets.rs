@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use millrace_admin::groups::Uncommitted;
-use millrace_admin::groups::reset::{Moved, Plan, Target, TopicSelection};
+use millrace_admin::groups::reset::{Clamped, Moved, Plan, Target, TopicSelection};
 use millrace_client::Offsets;
 use millrace_metadata::text::decode;
 use serde::Serialize;
@@ -75,6 +75,8 @@ pub struct Reset {
     name: String,
     dry_run: bool,
     partitions: Vec<Moved>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    clamped: Vec<Clamped>,
     /// Partitions that were not reset because they have no committed offset and were not named.
     skipped: Uncommitted,
 }
@@ -98,6 +100,9 @@ impl Render for Reset {
         let verb = if self.dry_run { "would have" } else { "has" };
         page.line(format_args!("group {} {verb} new offsets in {} partition(s)", self.name, self.partitions.len()));
         page.rows(&self.partitions);
+        for clamped in &self.clamped {
+            page.line(clamped);
+        }
         if let Some(names) = self.skipped.names() {
             page.line(format_args!("Not reset, because no offset is committed: {names}. Use --topic to include them."));
         }
@@ -140,12 +145,18 @@ impl Subcommand for ResetOffsets {
             let loss = format!(
                 "The committed offsets of group {} will be overwritten:{}",
                 visible(self.group.clone()),
-                lines.collect::<String>()
+                lines.chain(plan.clamped.iter().map(|clamped| format!("\n  {clamped}"))).collect::<String>()
             );
             self.guard.confirm(&loss)?;
             plan.apply(client, &coordinator, &self.group).await?;
         }
 
-        Ok(Reset { name: self.group, dry_run: self.guard.dry_run(), partitions: plan.moved, skipped: plan.skipped })
+        Ok(Reset {
+            name: self.group,
+            dry_run: self.guard.dry_run(),
+            partitions: plan.moved,
+            clamped: plan.clamped,
+            skipped: plan.skipped,
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! Plans and applies a reset of a group's offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, check, group_id, name_of, topic_name};
@@ -68,10 +69,28 @@ pub struct Moved {
     pub offset: i64,
 }
 
+/// A requested offset that is outside its partition.
+#[derive(Debug, Serialize)]
+pub struct Clamped {
+    pub topic: String,
+    pub partition: i32,
+    pub requested: i64,
+    pub offset: i64,
+}
+
+impl fmt::Display for Clamped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Clamped { topic, partition, requested, offset } = self;
+        let place = if requested > offset { "beyond the end" } else { "before the start" };
+        write!(f, "Offset {requested} is {place} of {topic}-{partition}, so {offset} is used.")
+    }
+}
+
 /// What a reset would change.
 #[derive(Debug)]
 pub struct Plan {
     pub moved: Vec<Moved>,
+    pub clamped: Vec<Clamped>,
     /// Partitions that have no committed offset and were not chosen.
     pub skipped: Uncommitted,
     is_share: bool,
@@ -101,7 +120,7 @@ impl Plan {
             return Err(Error::failed(what, "Name a topic to set an offset for each of its partitions."));
         }
 
-        let targets = target.offsets(client, &metadata, &keys, &before).await?;
+        let (targets, clamped) = target.offsets(client, &metadata, &keys, &before).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
             let before = before.get(&(topic.clone(), partition)).copied();
             Moved { topic, partition, before, offset }
@@ -110,7 +129,7 @@ impl Plan {
         // A share group also forgets what it has acknowledged after an unchanged start offset.
         let moved: Vec<Moved> = moved.filter(|moved| is_share || moved.before != Some(moved.offset)).collect();
         let skipped = if chosen.is_empty() { Uncommitted::find(&metadata, &before) } else { Uncommitted::default() };
-        Ok(Plan { moved, skipped, is_share })
+        Ok(Plan { moved, clamped, skipped, is_share })
     }
 
     pub async fn apply(&self, client: &Client, coordinator: &Broker, group: &str) -> Result<(), Error> {
@@ -178,7 +197,7 @@ impl Target {
         metadata: &MetadataResponse,
         keys: &BTreeSet<(String, i32)>,
         before: &Offsets,
-    ) -> Result<BTreeMap<(String, i32), i64>, Error> {
+    ) -> Result<(Offsets, Vec<Clamped>), Error> {
         let wanted = |topic: &str, partition| keys.contains(&(topic.to_owned(), partition));
         let begins = client.list_all_offsets(metadata, wanted, EARLIEST).await?;
         let ends = client.list_all_offsets(metadata, wanted, LATEST).await?;
@@ -187,6 +206,7 @@ impl Target {
             _ => Offsets::new(),
         };
         let mut targets = BTreeMap::new();
+        let mut clamped = Vec::new();
 
         for key in keys {
             let begin = &begins[key];
@@ -198,9 +218,9 @@ impl Target {
                 Target::Latest => Some(*end),
                 // The broker returns -1 if no record matches.
                 Target::Time(_) => Some(at_time.get(key).copied().filter(|offset| *offset >= 0).unwrap_or(*end)),
-                Target::Offset(offset) => Some(*offset.clamp(begin, end)),
-                Target::Shift(by) => before.get(key).map(|before| before.saturating_add(*by).clamp(*begin, *end)),
-                Target::Listed(listed) => listed.get(key).map(|offset| *offset.clamp(begin, end)),
+                Target::Offset(offset) => Some(*offset),
+                Target::Shift(by) => before.get(key).map(|before| before.saturating_add(*by)),
+                Target::Listed(listed) => listed.get(key).copied(),
             };
 
             let Some(target) = target else {
@@ -210,10 +230,16 @@ impl Target {
                     "Reset it to the earliest or latest offset, to a time, or to a given offset.",
                 ));
             };
-            targets.insert(key.clone(), target);
+
+            // A record may have arrived since the end was listed.
+            let offset = if matches!(self, Target::Time(_)) { target } else { target.clamp(*begin, *end) };
+            if offset != target {
+                clamped.push(Clamped { topic: key.0.clone(), partition: key.1, requested: target, offset });
+            }
+            targets.insert(key.clone(), offset);
         }
 
-        Ok(targets)
+        Ok((targets, clamped))
     }
 }
 

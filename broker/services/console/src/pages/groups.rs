@@ -78,6 +78,7 @@ struct MemberRow<'a> {
 struct ResetPage {
     denied_on_group: Denied,
     moved: Vec<Moved>,
+    clamped: Vec<String>,
     skipped: Option<String>,
 }
 
@@ -185,7 +186,11 @@ pub async fn preview_reset(cx: &Cx<'_>) -> Result<Reply, Error> {
     let denied_on_group = denied_on_group(&cx.client, &coordinator, &listing).await;
     let chosen = cx.params.get("topic").map(TopicSelection::read).transpose().map_err(|why| invalid("topic", why))?;
     let plan = Plan::new(&cx.client, &coordinator, name, chosen.as_slice(), &target(cx.params)?).await?;
-    Reply::page("reset_offsets.html", ResetPage { denied_on_group, moved: plan.moved, skipped: plan.skipped.names() })
+    let clamped = plan.clamped.iter().map(ToString::to_string).collect();
+    Reply::page(
+        "reset_offsets.html",
+        ResetPage { denied_on_group, moved: plan.moved, clamped, skipped: plan.skipped.names() },
+    )
 }
 
 /// Applies the offsets that the preview showed, even if the partitions have grown since.
