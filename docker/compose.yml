@@ -16,6 +16,8 @@ x-node: &node
     certificates:
       condition: service_completed_successfully
   read_only: true
+  # The profiler needs it.
+  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   # Leaders move away before a node stops.

@@ -110,6 +110,8 @@ all_there() {
 # Prometheus reaches every node.
 watched() { wait_for 30 sh -c "curl -sf 'http://localhost:9090/api/v1/query?query=sum(up)' | grep -F '\"6\"]'"; }
 
+profiled() { compose exec -T broker-1 wget -q -O - 'http://localhost:11001/debug/pprof?seconds=1' > "$work/cpu.svg"; }
+
 cluster_tests() {
   export MILLRACE_IMAGE=$image PROMETHEUS_IMAGE=$project-tools COMPOSE_FILE=docker/compose.yml
   check docker.cluster.usable usable
@@ -119,6 +121,7 @@ cluster_tests() {
   credentials > /dev/null
   begin_writing
   check docker.cluster.whole wait_for 30 whole
+  check docker.cluster.profiled profiled
   check docker.cluster.crash crash
   check docker.cluster.cut_off cut_off
   check docker.cluster.roll roll

@@ -15,10 +15,13 @@ use crate::replication::replication;
 use crate::sasl::sasl;
 use crate::settings::Settings;
 use crate::share::share;
+use crate::source::Source;
 use crate::transactions::transactions;
 use crate::{aws, console, flush, schema_registry, tiering, tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
+/// The value of `KAFKA_HTTP_LISTENERS` in the container image.
+const IMAGE_HTTP_LISTENER: &str = ":11001";
 
 /// Builds the effective configuration. Dynamic values override static ones. Errors name the conflicting settings and
 /// the remedy.
@@ -27,6 +30,12 @@ pub fn build(settings: &Settings, dynamic: Lookup<'_>) -> Result<BrokerConfig, C
     let value = |key: &str| set(key).or_else(|| fallback(key, &set).value);
     let read = Reader { value: &value, jaas: settings.jaas() };
     assemble(settings, &read, &set).map_err(ConfigError::Invalid)
+}
+
+/// It is a default, although a variable sets it.
+fn has_image_listener(settings: &Settings) -> bool {
+    let set = settings.explicit("http.listeners");
+    set.is_some_and(|set| set.value == IMAGE_HTTP_LISTENER && matches!(set.source, Source::Environment(_)))
 }
 
 fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<BrokerConfig, String> {
@@ -85,7 +94,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         listeners,
         advertised,
         http_listeners: http(read)?,
-        http_explicit: set("http.listeners").is_some(),
+        http_explicit: set("http.listeners").is_some() && !has_image_listener(settings),
         aws: aws::aws(read)?,
         metrics: broker_config::metrics(read),
         telemetry: broker_config::telemetry(read)?,
