@@ -14,6 +14,7 @@ use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
 use crate::aws::fixture::Aws;
 use crate::command::conventions::Cli;
+use crate::operations::readiness::roll;
 use crate::transactions;
 use crate::write_once::store_format;
 
@@ -59,6 +60,14 @@ fn write_large_batches(cluster: &mut Cluster, id: i32, topic: &str) -> anyhow::R
 
 mod full {
     use super::*;
+
+    #[test]
+    fn a_roll_that_waits_only_for_readiness_fails_no_write() -> anyhow::Result<()> {
+        roll(Plan::split(Peer::Millrace, 3, 3).binary(&previous()?), |cluster, id| {
+            cluster.spec_mut(id)?.binary = None;
+            Ok(())
+        })
+    }
 
     #[test]
     fn the_command_follows_a_rolling_upgrade_and_raises_the_levels() -> anyhow::Result<()> {

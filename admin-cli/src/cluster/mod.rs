@@ -1,5 +1,6 @@
 //! `millrace cluster`.
 
+mod can_stop;
 mod controllers;
 mod describe;
 mod features;
@@ -15,6 +16,7 @@ command_group! {
     /// Inspect the cluster, change its feature levels and controller quorum, and run clusters on this machine.
     Cluster {
         Status(status::Status),
+        CanStop(can_stop::CanStop),
         Describe(describe::Describe),
         Brokers(broker::List),
         Controllers(controllers::Controllers),

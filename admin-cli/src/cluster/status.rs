@@ -4,6 +4,7 @@ use clap::Args;
 use millrace_admin::doctor::{Check, Finding, incidents};
 use millrace_admin::health::{Health, State};
 use millrace_admin::quorum::{MAJORITY, NO_LEADER, Quorum};
+use millrace_admin::stop_check::{NeededNode, needed_nodes};
 use serde::Serialize;
 
 use crate::admin::findings::show;
@@ -40,6 +41,8 @@ pub struct Report {
     partitions_under_replicated: usize,
     /// Null if the user is not authorized to list them.
     reassignments: Option<usize>,
+    /// The nodes that may not stop until the cluster has recovered; null if unknown.
+    must_not_stop: Option<Vec<NeededNode>>,
     /// Of disks, transactions and groups, as in `millrace doctor`.
     findings: Vec<Finding>,
     /// Those of these three checks that could not run.
@@ -101,6 +104,10 @@ impl Render for Report {
             page.line("`millrace doctor` gives the remedies.");
         }
 
+        for NeededNode { node, reason } in self.must_not_stop.iter().flatten() {
+            page.line(format_args!("Do not stop node {node}: {reason}."));
+        }
+
         for finding in &self.findings {
             show(finding, page);
         }
@@ -129,7 +136,7 @@ impl Subcommand for Status {
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
         let client = cx.cluster().await?;
         let health = Health::fetch(client).await?;
-        let incidents = incidents(client, &health).await;
+        let (incidents, must_not_stop) = futures::join!(incidents(client, &health), needed_nodes(client, &health));
         let state = health.state();
         if !matches!(state, State::Ok | State::Degraded) {
             cx.mark_unhealthy();
@@ -151,6 +158,7 @@ impl Subcommand for Status {
             partitions_offline: partitions.offline,
             partitions_under_replicated: partitions.under_replicated,
             reassignments: health.reassignments(),
+            must_not_stop,
             findings: incidents.findings,
             skipped: incidents.checks.into_iter().filter(|check| check.skipped.is_some()).collect(),
             controllers: controllers(&health),

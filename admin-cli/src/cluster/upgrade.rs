@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
+use millrace_admin::doctor::Finding;
 use millrace_admin::features::{Direction, Levels, update};
+use millrace_admin::upgrade_steps;
 use millrace_client::Client;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::features::{METADATA_VERSION, MILLRACE_VERSION};
 use serde::Serialize;
 
+use crate::admin::findings::show;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row, list, listed};
@@ -20,7 +23,8 @@ const KRAFT_VERSION: &str = "kraft.version";
 /// Raise feature levels after a rolling upgrade.
 ///
 /// Afterwards, no node can return to a release that lacks these levels. All levels change together. If a broker or a
-/// controller does not support one, the command names it and changes nothing.
+/// controller does not support one, the command names it and changes nothing. --dry-run also lists the upgrade
+/// steps that apply to this cluster.
 #[derive(Debug, Args)]
 pub struct Upgrade {
     /// The new levels [default: the highest level of every feature]
@@ -51,6 +55,9 @@ fn feature_level(text: &str) -> Result<(String, i16), &'static str> {
 pub struct Changed {
     dry_run: bool,
     features: Vec<Change>,
+    /// The upgrade steps that apply to this cluster. Only a dry run looks for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    steps: Vec<Finding>,
 }
 
 #[derive(Debug, Serialize)]
@@ -71,12 +78,16 @@ impl Row for Change {
 impl Render for Changed {
     fn page(&self, page: &mut Page) {
         if self.features.is_empty() {
-            return page.line("the features already have these levels");
+            page.line("the features already have these levels");
+        } else {
+            let changed = if self.dry_run { "would change" } else { "changed" };
+            page.line(format_args!("{} feature level(s) {changed}", self.features.len()));
+            page.table(&self.features);
         }
 
-        let changed = if self.dry_run { "would change" } else { "changed" };
-        page.line(format_args!("{} feature level(s) {changed}", self.features.len()));
-        page.table(&self.features);
+        for step in &self.steps {
+            show(step, page);
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -94,7 +105,12 @@ impl Subcommand for Upgrade {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
-        change(cx.cluster().await?, self.levels, Direction::Upgrade, self.guard).await
+        let client = cx.cluster().await?;
+        let mut changed = change(client, self.levels, Direction::Upgrade, self.guard).await?;
+        if changed.dry_run {
+            changed.steps = upgrade_steps::find(client).await?;
+        }
+        Ok(changed)
     }
 }
 
@@ -124,7 +140,7 @@ async fn change(
     let change = |(name, to): (&String, &i16)| Change { name: name.clone(), from: current.finalized(name), to: *to };
     let features: Vec<Change> = levels.iter().map(change).collect();
     if features.is_empty() {
-        return Ok(Changed { dry_run: guard.dry_run(), features });
+        return Ok(Changed { dry_run: guard.dry_run(), features, steps: Vec::new() });
     }
 
     check_direction(&features, direction)?;
@@ -141,7 +157,7 @@ async fn change(
     if !guard.dry_run() {
         update(client, &levels, direction, false).await?;
     }
-    Ok(Changed { dry_run: guard.dry_run(), features })
+    Ok(Changed { dry_run: guard.dry_run(), features, steps: Vec::new() })
 }
 
 /// The requested levels, or else the highest that any broker supports.

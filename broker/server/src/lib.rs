@@ -11,6 +11,7 @@ mod profile;
 mod revisions;
 pub mod run;
 mod services;
+mod stop_check;
 pub mod telemetry;
 
 #[doc(hidden)]

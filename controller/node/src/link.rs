@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_metadata::{ApiError, Command, Image, Reply};
+use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use tokio::sync::watch;
 
 use crate::client::active_controller::ActiveController;
@@ -13,6 +13,7 @@ use crate::client::voter_change::change_voters;
 use crate::controller::Controller;
 use crate::error::StartError;
 use crate::quorum::describe::QuorumInfo;
+use crate::quorum::identify::{Address, identify_all};
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 
 /// A broker's handle to the controller quorum.
@@ -87,6 +88,17 @@ impl ControllerLink {
             Some(controller) if controller.is_active() => Ok(controller.quorum()),
             _ => self.active().quorum().await,
         }
+    }
+
+    /// The controllers among `nodes` that do not respond at the address that this node would use if they were active.
+    pub async fn unreachable_controllers(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let members = self.active().leader_info.borrow().nodes.clone();
+        let asked = members.into_values().filter(|peer| nodes.contains(&peer.controller));
+        let addresses: Vec<Address> =
+            asked.map(|peer| Address { node: Some(peer.controller), host: peer.host, port: peer.port }).collect();
+
+        let round = identify_all(&self.active().dialer, &addresses).await;
+        round.into_iter().filter(|(_, info)| info.is_err()).filter_map(|(address, _)| address.node).collect()
     }
 
     /// Whether the controller in this process is the only one, so that nothing can commit without it.

@@ -63,6 +63,30 @@ fn lease_tables_and_mappings_wait_for_their_level_after_an_upgrade() -> Result<(
 }
 
 #[test]
+fn the_commands_find_the_upgrade_steps_that_apply() -> Result<()> {
+    require::loopback_only();
+    let steps = prepare(AGE_SECONDS)?;
+    archive::unpack(&repo_root().join("tests/compat/8babb661/features.tar.zst"), steps.node.dir())?;
+    let broker = steps.node.start()?;
+
+    let expected = ["below millrace.version 22, readers of streams", "Firehose skips", "millrace.version is 9"];
+    for line in ["millrace cluster upgrade --dry-run", "millrace doctor"] {
+        let output = String::from_utf8(steps.node.command(line).output()?.stdout)?;
+        assert!(expected.iter().all(|part| output.contains(part)), "{output}");
+        assert!(
+            ["release 0.1.0", "ClusterAction", "bucket", "promotion", "acks=1"]
+                .iter()
+                .all(|part| !output.contains(part)),
+            "{output}"
+        );
+    }
+
+    steps.node.cli("cluster upgrade --yes")?;
+    assert_eq!(steps.node.run("millrace cluster upgrade --dry-run")?, "the features already have these levels\n");
+    broker.stop().map(drop)
+}
+
+#[test]
 fn the_registry_waits_for_its_level_after_an_upgrade_and_is_in_backups() -> Result<()> {
     require::loopback_only();
     let mut steps = prepare(AGE_SECONDS)?;

@@ -1,8 +1,10 @@
 //! Kafka requests to a managed cluster, as its super user.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use millrace_admin::features::Levels;
+use millrace_admin::stop_check::{self, Risk};
 use millrace_client::admin::scram::ScramCredentials;
 use millrace_client::{Client, ClientConfig, Error as ClientError, Security, check, name_of, str_bytes};
 use millrace_metadata::ErrorCode;
@@ -68,6 +70,12 @@ impl Admin {
     pub async fn level(&self, feature: &str) -> Result<i16> {
         let levels = Levels::fetch(&*self.0.any_broker().await?).await.context("failed to read the feature levels")?;
         Ok(levels.finalized(feature))
+    }
+
+    /// What stopping the node would break until the cluster has recovered.
+    pub async fn stop_risks(&self, node: i32) -> Result<Vec<Risk>> {
+        let risks = stop_check::check(&self.0, &[node], &BTreeSet::new()).await;
+        Ok(risks.context("failed to check the other nodes")?.into_iter().filter(Risk::is_temporary).collect())
     }
 
     /// Describes a replica that is out of sync, on one of `brokers`.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millrace_admin::stop_check::Cause;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 
 use super::admin::Admin;
@@ -138,8 +139,17 @@ async fn restart(
 
         let others = cluster.nodes.iter().map(|other| other.id).filter(|id| *id != node.id);
         let awaited = if is_resize { operation.resized() } else { others.collect() };
-        if let Some(replica) = clusters.admin(cluster).await?.lagging_replica(&awaited).await? {
+        let admin = clusters.admin(cluster).await?;
+        if let Some(replica) = admin.lagging_replica(&awaited).await? {
             return Ok(Progress::Waiting(replica));
+        }
+
+        // A replica on a full volume cannot catch up before the resize.
+        let mut risks = admin.stop_risks(node.id).await?;
+        risks.retain(|risk| !is_resize || risk.cause != Cause::MissingReplica);
+        if !risks.is_empty() {
+            let reasons: Vec<String> = risks.into_iter().map(|risk| risk.what).collect();
+            return Ok(Progress::Waiting(format!("{} {} may not stop: {}", node.role(), node.id, reasons.join("; "))));
         }
     }
 

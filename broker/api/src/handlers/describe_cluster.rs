@@ -1,9 +1,10 @@
 //! DescribeCluster (KIP-700, KIP-919): the endpoints of the brokers, or of the controllers, on the client's listener.
 
 use millrace_core::Broker;
+use millrace_metadata::acl::{CLUSTER_NAME, ResourceKind};
 use millrace_metadata::{ApiError, ErrorCode, NO_NODE, NodeId};
 use millrace_security::{Operation, OperationSet};
-use millrace_wire::extensions::{Details, QuorumSummary, Tagged};
+use millrace_wire::extensions::{Details, PeerCheck, QuorumSummary, Tagged};
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
@@ -21,7 +22,21 @@ pub async fn handle(cx: NodeCx, request: DescribeClusterRequest) -> Response<Des
     if response.error_code == 0 && Details::among(&request.unknown_tagged_fields).is_some_and(|it| it.is_wanted) {
         response.unknown_tagged_fields = quorum_summary(&cx).await.tagged();
     }
+
+    if let Some(check) = PeerCheck::among(&request.unknown_tagged_fields)
+        && may_check_peers(&cx)
+        && let Some(cx) = Broker::narrow(cx)
+    {
+        response.unknown_tagged_fields.extend(cx.broker.peer_report(check).await.tagged());
+    }
     Response::Send(response)
+}
+
+/// Other users get Kafka's response, which is no denial.
+fn may_check_peers(cx: &NodeCx) -> bool {
+    let authorizer = cx.node().authorizer();
+    let mut operations = [Operation::Describe, Operation::ClusterAction].into_iter();
+    operations.any(|operation| authorizer.would_allow(cx.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME))
 }
 
 /// Any user may learn whether the metadata is current. The summary names no controller.

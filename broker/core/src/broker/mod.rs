@@ -3,6 +3,7 @@
 mod assembly;
 pub mod auto_create_topics;
 mod leader_lease;
+mod peer_checks;
 pub(crate) mod submit_limits;
 
 use std::sync::{Arc, Weak};
@@ -22,6 +23,7 @@ use crate::share::partitions;
 
 pub use assembly::BrokerParts;
 pub use leader_lease::LeaderLease;
+pub use peer_checks::PEER_TIMEOUT;
 
 impl Broker {
     /// The latest metadata image.

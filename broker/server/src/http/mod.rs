@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `/metrics` | all series, in the format that the client prefers |
 //! | `/livez` | 200 while the process responds, even while it waits for other nodes |
-//! | `/readyz` | 200 while the node is unfenced, has loaded what it leads and has caught up since startup; else 503 with the reason |
+//! | `/readyz` | 200 while the node serves, and the cluster can rely on its replicas and its vote; else 503 with the reason |
 //! | `/startedz` | 200 from joining the cluster until shutdown; for supervisors that replace failed nodes |
 //! | `/version` | name, version and commit |
 //! | `/debug/…` | diagnostics, CPU profiles and log levels, for local clients only |

@@ -15,8 +15,15 @@ use tokio::time::timeout;
 
 use super::local_copy::{LocalRevision, StoredRevision};
 use crate::error::StartError;
+use crate::stop_check::view_of_voters;
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+enum Step {
+    Report,
+    Wait,
+    Restart,
+}
 
 pub struct RevisionFollower {
     node_id: NodeId,
@@ -51,12 +58,13 @@ impl RevisionFollower {
     pub async fn run(mut self) {
         loop {
             let image = self.images.borrow_and_update().clone();
-            let done = match self.follow(&image) {
-                Ok(true) => {
+            let done = match self.follow(&image).await {
+                Ok(Step::Restart) => {
                     self.restart.send_replace(true);
                     return;
                 }
-                Ok(false) => self.report(&image).await,
+                Ok(Step::Report) => self.report(&image).await,
+                Ok(Step::Wait) => false,
                 Err(error) => {
                     tracing::warn!(%error, "failed to apply the cluster's configuration");
                     false
@@ -71,8 +79,8 @@ impl RevisionFollower {
         }
     }
 
-    /// Applies the assigned revision. Returns true if that needs a restart.
-    fn follow(&mut self, image: &Image) -> Result<bool, StartError> {
+    /// Applies the assigned revision.
+    async fn follow(&mut self, image: &Image) -> Result<Step, StartError> {
         let id = image.revision_for(self.node_id);
         let target = id.and_then(|id| {
             let properties = image.configurations().revision(id)?.properties.clone();
@@ -84,16 +92,16 @@ impl RevisionFollower {
             if self.copy.rejected().is_some() {
                 self.copy.set_running(target)?;
             }
-            return Ok(false);
+            return Ok(Step::Report);
         }
 
         if self.copy.rejected().is_some_and(|(refused, _)| refused == target.as_ref()) {
-            return Ok(false);
+            return Ok(Step::Report);
         }
         if let Some(why) = self.live.conflict() {
             tracing::warn!(%why, "this broker cannot run {}", display_revision(id));
             self.copy.reject_without_restart(target, &why)?;
-            return Ok(false);
+            return Ok(Step::Report);
         }
 
         let at_start = |stored: Option<&StoredRevision>| stored.map(|s| revision::parts(&s.properties).at_start);
@@ -103,12 +111,18 @@ impl RevisionFollower {
         if changed.all(|key| self.live.settings().agrees_with_revision(key, new.get(key).map(String::as_str))) {
             tracing::info!("this broker runs {}", display_revision(id));
             self.copy.set_running(target)?;
-            return Ok(false);
+            return Ok(Step::Report);
+        }
+
+        // The controller has checked the replicas, but not the voters.
+        if let Some(why) = view_of_voters(&self.controller).await.wait_reason(self.node_id) {
+            tracing::info!("the restart for {} waits: {why}", display_revision(id));
+            return Ok(Step::Wait);
         }
 
         tracing::info!("restarting to apply {}", display_revision(id));
         self.copy.set_next(target)?;
-        Ok(true)
+        Ok(Step::Restart)
     }
 
     /// Reports the running revision to the controllers if they need it. Returns true if nothing is left to report.

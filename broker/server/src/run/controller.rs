@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use futures::FutureExt;
-use futures::future::ready;
 use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
 use millrace_logging::Loggers;
@@ -15,7 +13,7 @@ use tokio::task::JoinSet;
 use super::controller_clients::ControllerClients;
 use super::endpoints::{self, ControllerTransport};
 use super::identity::{self, DataDirs};
-use super::{StartError, ballast, options};
+use super::{StartError, ballast, options, redundancy};
 use crate::http::HttpServer;
 use crate::metrics::{NodeSources, Scraper};
 use crate::telemetry::{Export, Identity};
@@ -69,10 +67,9 @@ pub async fn start(
     http.serve_metrics(Scraper::of_node(live.clone(), link.clone(), sources, None));
 
     let identity = Identity::of(config.node_id, link.cluster_id());
-    let export = Export { identity, config: live, scrapes: http.scrapes().clone(), tracer: Arc::default() };
+    let export = Export { identity, config: live.clone(), scrapes: http.scrapes().clone(), tracer: Arc::default() };
     tasks.spawn(restarting("telemetry-export", export, Export::run));
-    // The state of other controllers never makes this one unready: restarting it would not help.
-    http.readiness().begin(Arc::new(|| ready(Ok(())).boxed()));
+    http.readiness().begin(redundancy::controller_check(&link, &live));
     Ok(ControllerNode { link, clients, http, data, address, _tasks: tasks })
 }
 

@@ -1,6 +1,6 @@
 //! Binds the listeners and derives the endpoints that are registered with the controller.
 
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use millrace_config::BrokerConfig;
@@ -12,6 +12,7 @@ use millrace_metadata::record::Endpoint;
 use millrace_net::tls::TlsListeners;
 use millrace_net::{BindError, BoundListener, ListenerSpec, NetOptions};
 use millrace_security::tls::{NodeAuth, TlsError};
+use socket2::{Domain, Socket, Type};
 use tokio::sync::mpsc;
 
 use super::StartError;
@@ -112,12 +113,31 @@ impl ControllerTransport {
 
 fn bind_controller(config: &BrokerConfig) -> Result<Option<std::net::TcpListener>, StartError> {
     let Some(listener) = config.controller_listener() else { return Ok(None) };
+
+    // A machine may lack IPv6. Any other error occurs again below.
+    if listener.host.is_empty()
+        && let Ok(socket) = bind_both_families(listener.port)
+    {
+        return Ok(Some(socket));
+    }
+
     let host = if listener.host.is_empty() { "0.0.0.0" } else { listener.host.as_str() };
     std::net::TcpListener::bind((host, listener.port)).map(Some).map_err(|error| {
         let address = format!("{host}:{}", listener.port);
         let why = format!("cannot listen on {address}: {error}; set another address in listeners");
         StartError::Listener { listener: listener.name.clone(), why }
     })
+}
+
+fn bind_both_families(port: u16) -> std::io::Result<std::net::TcpListener> {
+    const BACKLOG: i32 = 1024;
+
+    let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
+    socket.set_only_v6(false)?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)).into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
 }
 
 /// The controller's advertised address, used unless another source gives one.

@@ -18,6 +18,7 @@ pub mod node;
 mod options;
 pub mod program;
 mod readiness;
+mod redundancy;
 mod running;
 mod stale_store;
 pub mod start;

@@ -44,6 +44,7 @@ use super::identity::{self, Claimed, DataDirs};
 use super::lifecycle::{BrokerState, Lifecycle, LifecycleHandle, Timing};
 use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
+use super::redundancy::BrokerRedundancy;
 pub use super::running::Running;
 use super::running::{PROGRAM, metadata_log_failure};
 use super::stale_store::{Recorder, check_same_backup};
@@ -312,8 +313,10 @@ async fn serve(
     http.serve_metrics(Scraper::of_node(base.live.clone(), base.controller.clone(), sources, Some(serving)));
 
     start_export(&mut tasks, &broker, &http);
-    let readiness = BrokerReadiness::of(config.node_id, &handle, base.controller.images(), applied_rx, groups.clone());
-    http.readiness().begin(readiness.check(broker.storage.clone()));
+    let readiness = BrokerReadiness::of(&handle, base.controller.images(), applied_rx, groups.clone());
+    let redundancy = BrokerRedundancy::new(&broker);
+    tasks.critical("peer-checks", redundancy.clone().ask_peers());
+    http.readiness().begin(redundancy.check(readiness.check()));
 
     let (restart, restarting) = watch::channel(false);
     tasks.critical("configuration-revisions", revisions::RevisionFollower::new(&broker, restart)?.run());

@@ -36,4 +36,5 @@ pub mod timestamp;
 pub mod topics;
 pub mod transactions;
 pub mod units;
+pub mod upgrade_steps;
 pub mod users;

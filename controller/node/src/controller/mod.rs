@@ -22,6 +22,7 @@ use crate::leader::observers::describe_quorum;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::own_vote::awaits_vote;
 use crate::quorum::vote_gate::VoteGate;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 use crate::raft::closable_kv::ClosableKv;
@@ -43,6 +44,7 @@ pub struct Controller {
     liveness: Arc<BrokerLiveness>,
     features: &'static [Feature],
     handed_over: AtomicBool,
+    auto_join: bool,
     unclean_elections: Arc<AtomicU64>,
     lease: Duration,
     configured_addresses: Vec<VoterAddress>,
@@ -95,6 +97,12 @@ impl Controller {
     /// Whether this node is the active controller and in contact with a majority.
     pub fn is_active(&self) -> bool {
         leader_term_with_quorum(&self.raft, self.lease).is_some()
+    }
+
+    /// Whether this node is meant to be a voter, but that is not committed yet.
+    pub fn awaits_vote(&self) -> bool {
+        let image = Arc::clone(&self.images.borrow());
+        awaits_vote(&self.raft, &image, self.auto_join)
     }
 
     /// The number of unclean leader elections that this node has made since it started.

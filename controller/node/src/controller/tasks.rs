@@ -100,6 +100,7 @@ impl Controller {
             liveness: Arc::new(BrokerLiveness::new(clock, options.periodic_tasks.suspicion_grace_ms)),
             features,
             handed_over: AtomicBool::new(false),
+            auto_join: options.auto_join,
             unclean_elections: Arc::default(),
             lease: timing.lease(),
             configured_addresses: options.configured_addresses(),

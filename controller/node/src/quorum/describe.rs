@@ -7,8 +7,9 @@ use millrace_rpc::{DecodeError, dir_id, pb};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 
+use crate::quorum::own_vote::is_settled_voter;
 use crate::raft::peer_activity::{FollowerProgress, PeerActivity};
-use crate::raft::{Raft, RaftId, controller_id};
+use crate::raft::{Membership, Raft, RaftId, controller_id};
 
 /// A voter as the leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +45,7 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
     let applied = end_offset(metrics.last_applied.as_ref().map(|id| id.index()));
     let high_watermark = applied.max(end_offset(Some(images.borrow().index)));
     let membership = metrics.membership_config.membership();
+    let committed = metrics.committed_membership_config.membership();
 
     let voter = |id: RaftId| {
         let me = id == metrics.id;
@@ -70,13 +72,27 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
         }
     };
 
+    let mut voters = Vec::new();
+    for id in membership.voter_ids() {
+        let counts = id == metrics.id || (is_settled_voter(committed, id) && !is_replaced(membership, activity, id));
+        voters.push(if counts { voter(id) } else { Voter { last_caught_up_ms: -1, ..voter(id) } });
+    }
+
     QuorumInfo {
         leader: metrics.current_leader.map(controller_id),
         epoch: i32::try_from(metrics.current_term).unwrap_or(i32::MAX),
         high_watermark,
-        voters: membership.voter_ids().map(voter).collect(),
+        voters,
         observers: membership.learner_ids().map(voter).collect(),
     }
+}
+
+/// Whether the voter's node has since responded with another directory.
+fn is_replaced(membership: &Membership, activity: &PeerActivity, voter: RaftId) -> bool {
+    let responded_ms = activity.progress(voter).map(|progress| progress.fetched_ms);
+    let mut same_node =
+        membership.nodes().filter(|(id, _)| **id != voter && controller_id(**id) == controller_id(voter));
+    same_node.any(|(id, _)| activity.progress(*id).map(|progress| progress.fetched_ms) > responded_ms)
 }
 
 fn end_offset(last_index: Option<u64>) -> i64 {

@@ -12,6 +12,7 @@ pub mod identity;
 pub mod join;
 pub mod leader_info;
 pub mod membership;
+pub mod own_vote;
 pub mod recovery;
 pub mod superseded;
 pub mod vote_gate;

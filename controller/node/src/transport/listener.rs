@@ -99,7 +99,12 @@ impl Acceptor {
         }
 
         let addresses = stream.set_nodelay(true).and_then(|()| Ok((stream.local_addr()?, stream.peer_addr()?)));
-        let (local_addr, peer_addr) = addresses?;
+        let (mut local_addr, mut peer_addr) = addresses?;
+        // ACLs name an IPv4 client by its IPv4 address, also on a socket of both families.
+        for address in [&mut local_addr, &mut peer_addr] {
+            address.set_ip(address.ip().to_canonical());
+        }
+
         let (stream, certificate) = self.establish_tls(stream, first[0] == TLS_HANDSHAKE_RECORD).await?;
         let mut stream = SniffedStream::new(stream)
             .await

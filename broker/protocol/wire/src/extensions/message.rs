@@ -102,6 +102,26 @@ structure! {
 }
 
 structure! {
+    /// Asks a broker for its [`PeerReport`]. A tagged field of DescribeCluster requests.
+    PeerCheck {
+        /// The brokers and controllers to which it connects.
+        nodes: Vec<i32>,
+    }
+}
+
+structure! {
+    /// A tagged field of DescribeCluster responses.
+    PeerReport {
+        /// The responding broker.
+        broker: i32,
+        /// The nodes of the [`PeerCheck`] that did not respond to it.
+        unreachable: Vec<i32>,
+        /// Whether it has failed its latest readiness check.
+        is_unready: bool,
+    }
+}
+
+structure! {
     /// What a listing of transactions covers. A tagged field of ListTransactions responses.
     ListingCoverage {
         /// Of `__transaction_state`; 0 if it does not exist.
@@ -152,6 +172,8 @@ tagged! {
     SettingOrigin: TAG;
     Details: TAG;
     QuorumSummary: TAG;
+    PeerCheck: TAG + 1;
+    PeerReport: TAG + 1;
     ListingCoverage: TAG;
     CopyOrigins: TAG;
 }

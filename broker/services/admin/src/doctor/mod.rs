@@ -9,6 +9,7 @@ mod mappings;
 mod replicas;
 mod shards;
 mod share_groups;
+mod throttles;
 mod tiering;
 mod transactions;
 
@@ -18,9 +19,12 @@ use serde::Serialize;
 use crate::deadline::Deadline;
 use crate::error::Error;
 pub use crate::finding::{Finding, Severity};
-use crate::health::Health;
+use crate::health::{Health, State};
 use crate::links::{self, LinkReport};
+use crate::stop_check::needed_nodes;
+use crate::text::list;
 use crate::tiering::TieringReport;
+use crate::upgrade_steps;
 pub use shards::{WINDOW_MINUTES as SHARD_WINDOW_MINUTES, is_hot as is_hot_shard};
 
 /// The checks and their findings.
@@ -69,13 +73,15 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     let working = health.responsive_brokers();
     let tiered = TieringReport::fetch(client, &working, &[], deadline.half()).await;
 
-    let (partitions, disks, controllers, acls, transactions, groups) = futures::join!(
+    let (partitions, disks, controllers, acls, transactions, groups, stops, upgrade) = futures::join!(
         deadline.run(replicas::check(client, &health)),
         deadline.run(disks::check(client, cluster, &working, &tiered)),
         controllers::check(client, &health),
         deadline.run(acls::check(client, &reached)),
         transactions::check(client, deadline),
         groups::check(client, deadline),
+        stop_finding(client, &health),
+        deadline.run(upgrade_steps::find(client)),
     );
 
     let mut report = Report::new(&health);
@@ -86,6 +92,10 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     report.add("access rules", acls);
     report.add("transactions", transactions);
     report.add("groups", groups);
+    report.findings.extend(stops);
+    if !upgrade.as_ref().is_ok_and(Vec::is_empty) {
+        report.add("upgrade steps", upgrade);
+    }
     if tiered.is_in_use() {
         report.add(tiering::NAME, deadline.run(tiering::check(client, tiered)).await);
     }
@@ -106,6 +116,18 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     controllers::prioritize_lost_quorum(&mut report.findings, &health);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
     Ok(report)
+}
+
+/// Only a note if maintenance mode or another finding explains it.
+async fn stop_finding(client: &Client, health: &Health) -> Option<Finding> {
+    let needed = needed_nodes(client, health).await?;
+    let first = needed.first()?;
+    let is_explained = health.state() != State::Ok || health.cluster.brokers.iter().any(|broker| broker.maintenance);
+
+    let nodes = list(needed.iter().map(|needed| needed.node));
+    let what = format!("node {nodes} must not stop now. Without node {}, {}", first.node, first.reason);
+    let remedy = "Before a restart, wait for `millrace cluster can-stop ID`.";
+    Some(Finding::new(if is_explained { Severity::Note } else { Severity::Warning }, what, remedy))
 }
 
 /// `None` without links. Other checks report a broker that does not respond.

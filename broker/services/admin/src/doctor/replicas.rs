@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::{Client, name_of};
 
+use super::throttles;
 use crate::brokers::{State, unregistered};
 use crate::error::Error;
 use crate::finding::{Finding, Severity};
@@ -60,7 +61,10 @@ pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Err
     let ids = |state| cluster.brokers.iter().filter(move |broker| broker.state == state).map(|broker| broker.id);
     let removed = unregistered(client, &cluster.metadata).await?;
     let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect(), removed };
-    Ok(findings(&partitions, &brokers))
+
+    let mut findings = findings(&partitions, &brokers);
+    findings.extend(throttles::check(client, health).await?);
+    Ok(findings)
 }
 
 /// `min.insync.replicas`, capped at the replica count (`Partition.scala`, `effectiveMinIsr`).

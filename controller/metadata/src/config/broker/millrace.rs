@@ -60,6 +60,8 @@ pub static TABLE: &[ConfigDef] = &[
         "OpenTelemetry collector that receives metrics and traces over gRPC, as http://host:4317; empty disables the export.").null().cluster_wide(),
     shared("otlp.traces.ratio", Double, "0.01", Check::Ratio(0.0, 1.0),
         "Fraction of requests that are traced. Applies only if otlp.endpoint is set.").cluster_wide(),
+    def("readiness.rollout.delay.ms", Long, "-1", Check::AtLeast(-1),
+        "Unless this is -1, a node is first ready once it has run for this long and each other node of its role may stop.").low(),
     shared("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", Check::AtLeast(0),
         "Maximum bytes per second moved between log directories.").cluster_wide(),
     def("sasl.aws.msk.iam.keys.location", String, "", Check::Any,

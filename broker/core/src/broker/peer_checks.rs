@@ -1,0 +1,59 @@
+//! Which nodes this broker reaches, and whether it is ready. Other brokers and administrators ask for both.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use millrace_client::CallError;
+use millrace_metadata::NodeId;
+use millrace_wire::extensions::{PeerCheck, PeerReport, Tagged};
+use millrace_wire::messages::DescribeClusterRequest;
+use tokio::time::timeout;
+
+use crate::{Broker, peers};
+
+/// A peer that takes longer to accept a connection and respond is unreachable.
+pub const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// A failed readiness check counts for this long, unless another check follows.
+const UNREADY_LIFETIME: Duration = Duration::from_secs(30);
+
+impl Broker {
+    /// Connects to each node of the check.
+    pub async fn peer_report(&self, check: PeerCheck) -> PeerReport {
+        let mut nodes = check.nodes;
+        nodes.retain(|node| *node != self.node_id);
+
+        let image = self.image();
+        let brokers: Vec<NodeId> = image.brokers().map(|broker| broker.id).filter(|id| nodes.contains(id)).collect();
+        let probes = join_all(brokers.iter().map(|id| self.reaches(*id)));
+        let (reached, mut unreachable) = futures::join!(probes, self.controller.unreachable_controllers(&nodes));
+        unreachable.extend(brokers.iter().zip(reached).filter(|(_, is_reached)| !is_reached).map(|(id, _)| *id));
+
+        let is_unready = self.peers.unready_at.lock().is_some_and(|at| at.elapsed() < UNREADY_LIFETIME);
+        PeerReport { broker: self.node_id, unreachable, is_unready }
+    }
+
+    async fn reaches(&self, broker: NodeId) -> bool {
+        let Ok(Ok(report)) = timeout(PEER_TIMEOUT, self.ask_peer(broker, Vec::new())).await else { return false };
+        // A cached address may now belong to another broker.
+        report.is_none_or(|report| report.broker == broker)
+    }
+
+    /// Uses a new connection, so that the name is resolved again. `None` from release 0.3.0 and earlier.
+    ///
+    /// # Errors
+    /// The broker did not respond.
+    pub async fn ask_peer(&self, broker: NodeId, nodes: Vec<NodeId>) -> Result<Option<PeerReport>, CallError> {
+        let client_id = format!("broker-{}-peer-check", self.node_id);
+        let opening = peers::open(&self.image(), broker, client_id, &self.config.current(), &self.security.tls);
+        let connection = opening.await?;
+
+        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(PeerCheck { nodes }.tagged());
+        let response = connection.send(&request).await.map_err(CallError::of_request)?;
+        Ok(PeerReport::among(&response.unknown_tagged_fields))
+    }
+
+    /// Records the result of a readiness check for [`Broker::peer_report`].
+    pub fn record_readiness(&self, is_ready: bool) {
+        *self.peers.unready_at.lock() = (!is_ready).then(Instant::now);
+    }
+}

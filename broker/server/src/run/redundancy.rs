@@ -1,0 +1,210 @@
+//! The part of readiness that protects the other nodes. A rollout or a disruption budget stops the next node as soon
+//! as this one is ready.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use millrace_config::LiveConfig;
+use millrace_controller::{Controller, ControllerLink};
+use millrace_core::Broker;
+use millrace_core::broker::PEER_TIMEOUT;
+use millrace_metadata::{Image, NodeId};
+use millrace_wire::extensions::PeerReport;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::http::Check;
+use crate::stop_check::{partitions, view_of_voters};
+
+/// How long a check waits for other brokers.
+const CHECK_TIMEOUT: Duration = Duration::from_millis(400);
+
+#[derive(Debug, thiserror::Error)]
+enum NotReady {
+    #[error("shutting down")]
+    Stopping,
+    #[error("this controller does not vote yet; if that lasts, its log names the remedy")]
+    NoVote,
+    #[error("{0}")]
+    Damaged(String),
+    #[error("this broker's replicas are not in sync yet")]
+    OutOfSync,
+    #[error("the other brokers have not reached this one at its advertised address yet")]
+    NotReached,
+    #[error("readiness.rollout.delay.ms has not passed yet")]
+    Delayed,
+    #[error("a rollout must wait, because node {0} may not stop; `millrace cluster can-stop {0}` says why")]
+    NextNeeded(NodeId),
+    #[error("a rollout must wait, because there is no active controller")]
+    NoController,
+}
+
+/// With `readiness.rollout.delay.ms`, holds a rollout at this node until the next one may stop.
+struct Rollout {
+    node: NodeId,
+    started: Instant,
+    delay: Option<Duration>,
+    has_passed: AtomicBool,
+}
+
+impl Rollout {
+    fn new(config: &LiveConfig) -> Rollout {
+        let delay_ms = config.broker_number("readiness.rollout.delay.ms").and_then(|ms| u64::try_from(ms).ok());
+        Rollout {
+            node: config.current().node_id,
+            started: Instant::now(),
+            delay: delay_ms.map(Duration::from_millis),
+            has_passed: AtomicBool::new(false),
+        }
+    }
+
+    async fn check(&self, controller: &ControllerLink, broker: Option<&Broker>) -> Result<(), NotReady> {
+        let Some(delay) = self.delay.filter(|_| !self.has_passed.load(Ordering::Relaxed)) else { return Ok(()) };
+        if self.started.elapsed() < delay {
+            return Err(NotReady::Delayed);
+        }
+
+        let mut view = view_of_voters(controller).await;
+        if view.unknown_quorum.is_some() {
+            return Err(NotReady::NoController);
+        }
+
+        let mut others: Vec<NodeId> = Vec::new();
+        if controller.controller().is_some() {
+            others.extend(view.voters.iter().filter(|id| **id != self.node));
+        }
+        if let Some(broker) = broker {
+            others.extend(peers(broker));
+            view.partitions = partitions(broker);
+        }
+        if let Some(needed) = others.into_iter().find(|id| view.wait_reason(*id).is_some()) {
+            return Err(NotReady::NextNeeded(needed));
+        }
+
+        self.has_passed.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+fn check_vote(link: &ControllerLink) -> Result<(), NotReady> {
+    if link.controller().is_some_and(Controller::awaits_vote) { Err(NotReady::NoVote) } else { Ok(()) }
+}
+
+/// The check of a dedicated controller. It does not keep a stopped one alive.
+pub fn controller_check(link: &Arc<ControllerLink>, config: &LiveConfig) -> Check {
+    let link = Arc::downgrade(link);
+    let rollout = Arc::new(Rollout::new(config));
+
+    Arc::new(move || {
+        let checked = check_controller(link.clone(), rollout.clone());
+        checked.map(|result| result.map_err(|why| why.to_string())).boxed()
+    })
+}
+
+async fn check_controller(link: Weak<ControllerLink>, rollout: Arc<Rollout>) -> Result<(), NotReady> {
+    let link = link.upgrade().ok_or(NotReady::Stopping)?;
+    check_vote(&link)?;
+    rollout.check(&link, None).await
+}
+
+pub struct BrokerRedundancy {
+    broker: Weak<Broker>,
+    rollout: Rollout,
+    /// Whether the other brokers have reached this one since its start.
+    is_reached: watch::Sender<bool>,
+    is_checked: Notify,
+}
+
+impl BrokerRedundancy {
+    pub fn new(broker: &Arc<Broker>) -> Arc<BrokerRedundancy> {
+        Arc::new(BrokerRedundancy {
+            broker: Arc::downgrade(broker),
+            rollout: Rollout::new(&broker.config),
+            is_reached: watch::Sender::new(false),
+            is_checked: Notify::new(),
+        })
+    }
+
+    /// Asks the other brokers after each check, until none fails to connect. That can take longer than a check may.
+    pub async fn ask_peers(self: Arc<Self>) {
+        while !*self.is_reached.borrow() {
+            self.is_checked.notified().await;
+            let Some(broker) = self.broker.upgrade() else { return };
+
+            let reports = reports(&broker, &[broker.node_id], PEER_TIMEOUT * 2).await;
+            self.is_reached.send_replace(reports.iter().flatten().all(|report| report.unreachable.is_empty()));
+        }
+    }
+
+    /// Extends the check of whether the broker is `serving`.
+    pub fn check(self: Arc<Self>, serving: Check) -> Check {
+        Arc::new(move || {
+            let redundancy = self.clone();
+            let serving = serving();
+
+            Box::pin(async move {
+                let broker = redundancy.broker.upgrade().ok_or_else(|| NotReady::Stopping.to_string())?;
+                let result = match serving.await {
+                    Ok(()) => redundancy.evaluate(&broker).await.map_err(|why| why.to_string()),
+                    failed => failed,
+                };
+
+                broker.record_readiness(result.is_ok());
+                result
+            })
+        })
+    }
+
+    /// The last serving broker stays ready, so that a Service or a load balancer keeps an address. The others are
+    /// unready then, so a disruption budget still allows no eviction.
+    async fn evaluate(&self, broker: &Broker) -> Result<(), NotReady> {
+        check_vote(&broker.controller)?;
+        let Err(why) = self.check_replicas(broker).await else { return Ok(()) };
+
+        // Health checks rely on this to report the damage of a single node.
+        if matches!(why, NotReady::Damaged(_)) && self.rollout.delay.is_none() {
+            return Err(why);
+        }
+
+        // A broker that does not respond may be ready.
+        let reports = reports(broker, &[], CHECK_TIMEOUT).await;
+        let is_last = reports.iter().all(|report| report.as_ref().is_some_and(|report| report.is_unready));
+        if is_last { Ok(()) } else { Err(why) }
+    }
+
+    async fn check_replicas(&self, broker: &Broker) -> Result<(), NotReady> {
+        broker.storage.check().map_err(NotReady::Damaged)?;
+        if is_out_of_sync(&broker.image(), broker.node_id) {
+            return Err(NotReady::OutOfSync);
+        }
+
+        self.is_checked.notify_one();
+        let mut is_reached = self.is_reached.subscribe();
+        if timeout(CHECK_TIMEOUT, is_reached.wait_for(|is_reached| *is_reached)).await.is_err() {
+            return Err(NotReady::NotReached);
+        }
+
+        self.rollout.check(&broker.controller, Some(broker)).await
+    }
+}
+
+/// A partition without a leader cannot catch up, and a replica being added was never in sync.
+fn is_out_of_sync(image: &Image, node: NodeId) -> bool {
+    image.topics_by_id().flat_map(|topic| &topic.partitions).any(|partition| {
+        let is_assigned = partition.replicas.contains(&node) && !partition.adding.contains(&node);
+        is_assigned && partition.has_leader() && !partition.isr.contains(&node)
+    })
+}
+
+fn peers(broker: &Broker) -> Vec<NodeId> {
+    broker.image().live_brokers().map(|peer| peer.id).filter(|id| *id != broker.node_id).collect()
+}
+
+/// One for each other live broker. `None` if it does not respond within `limit`, or has no report.
+async fn reports(broker: &Broker, nodes: &[NodeId], limit: Duration) -> Vec<Option<PeerReport>> {
+    let requests = peers(broker).into_iter().map(|peer| timeout(limit, broker.ask_peer(peer, nodes.to_vec())));
+    join_all(requests).await.into_iter().map(|response| response.ok()?.ok()?).collect()
+}

@@ -1,0 +1,47 @@
+//! A drain moves what it can copy, and names the rest.
+
+use anyhow::Result;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
+
+use super::{attempt, create_on, run, wait_for_output};
+
+#[test]
+fn an_offline_partition_stops_no_other() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 4, 1))?;
+    for (topic, replicas) in [("a", &[4][..]), ("events", &[4, 1]), ("orders", &[3, 2]), ("z", &[3])] {
+        create_on(&mut cluster, topic, replicas)?;
+    }
+    cluster.kill9(3)?;
+    cluster.kill9(4)?;
+    wait_for_output(&mut cluster, "cluster status", "2 offline")?;
+
+    run(&cluster, "broker drain 4 --no-wait")?;
+    run(&cluster, "broker drain 3 --no-wait")?;
+    wait_for_output(&mut cluster, "operation describe 2", "z-0; start broker 3, or delete their topics")?;
+    wait_for_output(&mut cluster, "operation describe 1", "a-0; start broker 4")?;
+    for topic in ["events", "orders"] {
+        let isr = &cluster.connect(1)?.partitions(topic)?[0].isr;
+        assert!(isr.contains(&1) && isr.contains(&2), "{topic}: {isr:?}");
+    }
+    assert!(run(&cluster, "rebalance plan")?.contains("`millrace broker drain 4` moves them"));
+
+    cluster.start_node(3)?;
+    wait_for_output(&mut cluster, "operation describe 2 -o json", r#""state": "done""#)?;
+    assert_ne!(cluster.leader("z", 0)?, 3);
+    Ok(())
+}
+
+#[test]
+fn a_partition_without_a_target_stops_no_other() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, "everywhere", &[1, 2, 3])?;
+    create_on(&mut cluster, "orders", &[1, 3])?;
+    cluster.kill9(3)?;
+    wait_for_output(&mut cluster, "cluster status", "2 under-replicated")?;
+
+    let (code, output) = attempt(&cluster, 1, "broker drain 3")?;
+    assert!(code == 1 && output.contains("everywhere-0"), "{output}");
+    assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2), "{output}");
+    Ok(())
+}

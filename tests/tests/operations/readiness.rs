@@ -1,0 +1,178 @@
+//! Whoever waits for `/readyz`, or asks a command, stops no node that the cluster needs.
+
+use std::fs;
+
+use anyhow::{Context, Result};
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Peer, free_port, http_get};
+
+use super::background_producer::BackgroundProducer;
+use super::{TIMEOUT, TOPIC, attempt, create_on, run, wait_for_output, write_backlog};
+
+fn start(mut plan: Plan) -> Result<Cluster> {
+    for id in plan.prepare()?.ids() {
+        plan = plan.set_on(id, "http.listeners", &format!("127.0.0.1:{}", free_port()?));
+    }
+    Cluster::start(&plan)
+}
+
+fn readiness(cluster: &Cluster, id: i32) -> Result<String> {
+    let (_, port) = cluster.spec(id).setting("http.listeners").and_then(|it| it.split_once(':')).context("no port")?;
+    Ok(http_get(port.parse()?, "/readyz", "*/*").map(|(_, text)| text).unwrap_or_default())
+}
+
+fn wait_for(cluster: &mut Cluster, id: i32, part: &str) -> Result<()> {
+    let what = format!("{part:?} from node {id}");
+    cluster.wait(&what, TIMEOUT, |cluster| Ok(readiness(cluster, id)?.contains(part).then_some(())))
+}
+
+fn wait_ready(cluster: &mut Cluster, id: i32) -> Result<()> {
+    wait_for(cluster, id, "ready\n")
+}
+
+fn empty_disk(cluster: &mut Cluster, id: i32) -> Result<()> {
+    Ok(fs::remove_dir_all(cluster.spec(id).data_dir())?)
+}
+
+/// Stops each node in turn under load, changes it, and waits only for its readiness.
+pub fn roll(plan: Plan, change: fn(&mut Cluster, i32) -> Result<()>) -> Result<()> {
+    let mut cluster = start(plan)?;
+    cluster.create_topic(TOPIC, 6, 3, &[("min.insync.replicas", "2")])?;
+    let producer = BackgroundProducer::start(&cluster, TOPIC)?;
+    producer.wait_for_acks(&mut cluster, 100)?;
+
+    for id in cluster.ids().into_iter().rev() {
+        cluster.stop(id)?;
+        change(&mut cluster, id)?;
+        cluster.spawn(id)?;
+        wait_ready(&mut cluster, id)?;
+    }
+
+    producer.wait_for_acks(&mut cluster, 100)?;
+    assert_eq!(producer.errors(), [""; 0]);
+    producer.check(&cluster, TOPIC).map(drop)
+}
+
+#[test]
+fn every_disk_is_replaced_with_dedicated_controllers() -> Result<()> {
+    roll(Plan::split(Peer::Millrace, 3, 3), empty_disk)
+}
+
+#[test]
+fn every_disk_is_replaced_with_combined_nodes() -> Result<()> {
+    roll(Plan::combined(Peer::Millrace, 3), empty_disk)
+}
+
+#[test]
+fn an_emptied_controller_is_missing_until_it_votes() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 1, 3).dynamic())?;
+    wait_for_output(&mut cluster, "cluster status", "101,102,103")?;
+    run(&cluster, "cluster can-stop 101 --wait 60")?;
+
+    cluster.stop(103)?;
+    empty_disk(&mut cluster, 103)?;
+    cluster.spawn(103)?;
+    wait_for(&mut cluster, 103, "does not vote")?;
+
+    let status = run(&cluster, "cluster status")?;
+    assert!(status.contains("missing 103") && status.contains("Do not stop node 101"), "{status}");
+    assert_eq!(attempt(&cluster, 1, "cluster can-stop 102 --allow-unavoidable")?.0, 6);
+    assert_eq!(attempt(&cluster, 1, "cluster can-stop 9")?.0, 1);
+    run(&cluster, "cluster can-stop 103").map(drop)
+}
+
+/// Leaves the broker's replica out of the ISR, behind a throttle.
+fn fall_behind(cluster: &mut Cluster, id: i32, topic: &str) -> Result<()> {
+    run(cluster, &format!("config set topic {topic} follower.replication.throttled.replicas=* min.insync.replicas=1"))?;
+    cluster.pause(id)?;
+    cluster
+        .wait("a smaller ISR", TIMEOUT, |cluster| Ok((!cluster.leaders(topic)?[0].isr.contains(&id)).then_some(())))?;
+    write_backlog(cluster, topic)?;
+    cluster.resume(id)
+}
+
+#[test]
+fn a_broker_that_falls_behind_is_unready_unless_it_is_the_last() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 1).set("broker.session.timeout.ms", "60000");
+    let mut cluster = start(plan.set("replica.lag.time.max.ms", "3000"))?;
+    create_on(&mut cluster, "first", &[1, 2])?;
+    run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
+    wait_ready(&mut cluster, 2)?;
+
+    fall_behind(&mut cluster, 2, "first")?;
+    wait_for(&mut cluster, 2, "not in sync")?;
+    let (code, decision) = attempt(&cluster, 1, "cluster can-stop 1 --allow-unavoidable")?;
+    assert!(code == 6 && decision.contains("first-0"), "{decision}");
+
+    let remedy = "config unset cluster follower.replication.throttled.rate";
+    let (_, doctor) = attempt(&cluster, 1, "doctor")?;
+    assert!(doctor.contains(remedy) && doctor.contains("node 1 must not stop"), "{doctor}");
+
+    create_on(&mut cluster, "second", &[2, 1])?;
+    fall_behind(&mut cluster, 1, "second")?;
+    wait_for_output(&mut cluster, "cluster status", "2 under-replicated")?;
+    wait_for(&mut cluster, 2, "not in sync")?;
+    wait_ready(&mut cluster, 1)?;
+    assert!(readiness(&cluster, 2)?.contains("not in sync"));
+
+    run(&cluster, remedy)?;
+    wait_ready(&mut cluster, 2)
+}
+
+#[test]
+fn a_follower_that_its_peers_cannot_reach_does_not_count() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, TOPIC, &[1, 2, 3])?;
+    run(&cluster, "cluster can-stop 1 --wait 60")?;
+    let original = cluster.spec(3).clone();
+
+    // A stale address leads nowhere, or to another broker.
+    for address in [format!("127.0.0.1:{}", free_port()?), cluster.addr(2).to_string()] {
+        cluster.stop(3)?;
+        *cluster.spec_mut(3)? = original.clone().set("advertised.listeners", &format!("PLAINTEXT://{address}"));
+        cluster.spawn(3)?;
+        wait_for(&mut cluster, 3, "have not reached")?;
+
+        for line in ["cluster can-stop 1", "broker maintenance start 1 --dry-run"] {
+            let (code, output) = attempt(&cluster, 1, line)?;
+            assert!(code == 6 && output.contains("unreachable"), "{line}: {output}");
+        }
+    }
+
+    cluster.stop(3)?;
+    *cluster.spec_mut(3)? = original;
+    cluster.spawn(3)?;
+    wait_ready(&mut cluster, 3)
+}
+
+#[test]
+fn a_rollout_waits_at_a_controller_while_another_is_down() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 1, 3).set("readiness.rollout.delay.ms", "0"))?;
+    wait_ready(&mut cluster, 102)?;
+    cluster.stop(103)?;
+    cluster.spawn(103)?;
+    run(&cluster, "cluster can-stop 101 --wait 60")?;
+    cluster.stop(101)?;
+    wait_for_output(&mut cluster, "cluster can-stop 102", "lose its majority")?;
+
+    wait_for(&mut cluster, 103, "node 102 may not stop")?;
+    assert_eq!(readiness(&cluster, 102)?, "ready\n");
+    cluster.spawn(101)?;
+    wait_ready(&mut cluster, 103)
+}
+
+#[test]
+fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 1).combined_node(2).combined_node(3))?;
+    run(&cluster, "cluster can-stop 101 --wait 60")?;
+    cluster.stop(101)?;
+    wait_for_output(&mut cluster, "cluster can-stop 2", "lose its majority")?;
+
+    run(&cluster, "configuration create c -c memory.limit=300000000")?;
+    run(&cluster, "configuration apply c --no-wait")?;
+    cluster.wait("the wait", TIMEOUT, |cluster| Ok(cluster.log_texts().contains("for c:1 waits").then_some(())))?;
+    assert!([2, 3].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
+
+    cluster.spawn(101)?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
+}
