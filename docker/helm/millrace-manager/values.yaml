@@ -33,8 +33,16 @@ loadBalancer:
 stateUrl: ""
 # A Secret that the manager, brokers, workers and Flink have at /etc/millrace/files.
 filesSecret: ""
+# An existing service account for the clusters' nodes, such as one with a role for the bucket.
+brokerServiceAccount: ""
 
 manager:
+  # Further variables: {AWS_REGION: eu-west-1}
+  env: {}
+  # Further Secrets. The manager has their keys in /etc/millrace/secrets/NAME.
+  secrets: []
+  # Of the manager's own service account, such as eks.amazonaws.com/role-arn.
+  serviceAccountAnnotations: {}
   # A Secret with variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL_S3.
   environmentSecret: ""
   # A Secret with the operator's files: broker.properties, application-environment.properties, master-keys,

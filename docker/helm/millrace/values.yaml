@@ -16,6 +16,15 @@ config:
   default.replication.factor: 3
   min.insync.replicas: 2
 
+# Further variables of every node: {AWS_REGION: eu-west-1}
+env: {}
+# A Secret whose keys are further variables.
+environmentSecret: ""
+# Further Secrets. Every node has their keys in /etc/millrace/secrets/NAME.
+secrets: []
+# An existing service account for the nodes, such as one with a role for the bucket.
+serviceAccount: ""
+
 controllers:
   # One, three or five. An upgrade that changes it is refused.
   replicas: 3
@@ -35,6 +44,8 @@ brokers:
   replicas: 3
   # A broker's rack is its zone. Before Kubernetes 1.35 that needs a ClusterRole to get nodes; with false, there is no rack.
   readNodeZone: true
+  # A release from before 0.3.0 gets that ClusterRole only after an upgrade with true.
+  addRacks: false
   config: {}
   storage:
     # An upgrade to a larger size prints the commands that grow the volumes.
@@ -52,6 +63,8 @@ tls:
   # CombinedPEM. The certificate has the common name <release> and is for <release>.<namespace>.svc, and for
   # *.<release>-controllers and *.<release>-brokers in <namespace>.svc.<clusterDomain>. Made here, for ten years, when left out.
   secret: ""
+  # Replaces the generated CA without downtime: upgrade with trust, and then with use. See docs/kubernetes.md.
+  newCa: ""
 
 admin:
   # Secret with admin.scram and admin.properties, as /etc/kafka/docker/certificates of the image writes them. The user

@@ -103,4 +103,29 @@ mod full {
     fn the_cluster_chart_has_racks_and_guards_its_upgrades() -> Result<()> {
         machine()?.python("cluster_chart", "upgrades")
     }
+
+    #[test]
+    fn helm_stops_no_node_that_the_cluster_needs() -> Result<()> {
+        machine()?.python("chart_operations", "rollouts")
+    }
+
+    #[test]
+    fn an_old_release_upgrades_in_place_and_moves_to_a_valid_ca() -> Result<()> {
+        machine()?.python("chart_operations", "old_release")
+    }
+
+    #[test]
+    fn the_cluster_chart_passes_values_and_recovers_a_node_on_ipv6() -> Result<()> {
+        machine()?.python("chart_operations", "values_and_recovery")
+    }
+
+    #[test]
+    fn the_managers_chart_passes_values_and_recovers_a_node_on_ipv6() -> Result<()> {
+        machine()?.python("chart_operations", "managed_values")
+    }
+
+    #[test]
+    fn an_evicted_worker_does_not_block_its_connector() -> Result<()> {
+        with_java("evicted_worker", &[]).map(drop)
+    }
 }

@@ -147,7 +147,11 @@ fn settings(
         Place::Local { port } => settings.set("listeners", format!("http://127.0.0.1:{port}")),
         Place::Pod { port, .. } => {
             settings.set("listeners", format!("http://:{port}"));
-            settings.set("rest.advertised.host.name", format!("${{{POD_PROVIDER}:{POD_IP}}}"));
+            let address = format!("${{{POD_PROVIDER}:{POD_IP}}}");
+            // Connect puts it into a URL. All pods have the address family of the manager's.
+            let is_ipv6 = std::env::var(POD_IP).is_ok_and(|own| own.contains(':'));
+            settings.set("rest.advertised.host.name", if is_ipv6 { format!("[{address}]") } else { address });
+
             let provider = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
             settings.set(format!("config.providers.{POD_PROVIDER}.class"), provider);
             settings.set(format!("config.providers.{POD_PROVIDER}.param.allowlist.pattern"), POD_IP);

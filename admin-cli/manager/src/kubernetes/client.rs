@@ -250,7 +250,13 @@ impl Kubernetes {
             let listed =
                 self.api::<Pod>().list(&ListParams::default().labels(&format!("{INSTANCE_LABEL}={instance}"))).await;
             let listed = listed.map_err(|error| failed("list", "pods", &error))?;
-            let pods: Vec<PodState> = listed.iter().map(|pod| PodState::new(pod, now_ms())).collect();
+            let mut pods: Vec<PodState> = listed.iter().map(|pod| PodState::new(pod, now_ms())).collect();
+
+            // A Deployment replaces such a pod, but does not delete it.
+            for pod in pods.iter().filter(|pod| pod.has_ended) {
+                self.delete_pod(pod, Duration::ZERO).await?;
+            }
+            pods.retain(|pod| !pod.has_ended);
 
             for pod in &pods {
                 self.waits.end(&pod.program);

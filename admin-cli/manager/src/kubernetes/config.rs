@@ -29,6 +29,7 @@ pub struct Config {
     pub tolerations: Vec<Toleration>,
     pub load_balancer: LoadBalancer,
     pub files_secret: Option<String>,
+    pub broker_service_account: Option<String>,
     pub state_url: Option<String>,
     pub start_timeout_seconds: u64,
 }
@@ -56,6 +57,7 @@ impl Default for Config {
             tolerations: Vec::new(),
             load_balancer: LoadBalancer::default(),
             files_secret: None,
+            broker_service_account: None,
             state_url: None,
             start_timeout_seconds: 900,
         }

@@ -24,6 +24,8 @@ pub struct PodState {
     pub ip: Option<IpAddr>,
     pub is_ready: bool,
     pub is_terminating: bool,
+    /// Evicted by its kubelet, or stopped with its machine. It never runs again.
+    pub(super) has_ended: bool,
     /// Exits in a row, each within a minute of its start.
     pub failures: u32,
     pub last_exit: Option<Exit>,
@@ -65,6 +67,7 @@ impl PodState {
             ip: status.pod_ip.as_ref().filter(|_| is_running).and_then(|ip| ip.parse().ok()),
             is_ready: is_ready && is_running,
             is_terminating,
+            has_ended: matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")),
             failures: container.map_or(0, |container| failures(container, now_ms)),
             last_exit: container.and_then(termination).map(exit),
             pending: (status.phase.as_deref() == Some("Pending")).then(|| (why_pending(status), age_ms)),

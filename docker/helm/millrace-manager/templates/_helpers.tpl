@@ -4,7 +4,7 @@
 
 {{- define "manager.selector" -}}
 app.kubernetes.io/name: millrace-manager
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- define "manager.labels" -}}
@@ -37,8 +37,13 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- $_ := set $config "brokerImage" (include "manager.image" (list . .Values.brokerImage)) }}
 {{- $_ := set $config "managerImage" (include "manager.image" (list . .Values.managerImage)) }}
 {{- $_ := set $config "startTimeoutSeconds" (int .Values.startTimeoutSeconds) }}
-{{- range $key := list "storageClass" "stateUrl" "filesSecret" }}
+{{- range $key := list "storageClass" "stateUrl" "filesSecret" "brokerServiceAccount" }}
 {{- with get $.Values $key }}{{ $_ := set $config $key . }}{{ end }}
 {{- end }}
 {{- toPrettyJson $config }}
 {{- end }}
+
+{{/* A variable's value in YAML. Kubernetes would expand $(NAME), and reduce $$ to $. */}}
+{{- define "manager.literal" -}}
+{{- regexMatch "[$][$(]" . | ternary (replace "$" "$$" .) . | quote -}}
+{{- end -}}

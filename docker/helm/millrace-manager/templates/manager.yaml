@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   labels: {{- include "manager.labels" . | nindent 4 }}
 data:
   kubernetes.json: {{ include "manager.config" . | quote }}
@@ -10,7 +10,7 @@ data:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   labels: {{- include "manager.labels" . | nindent 4 }}
 spec:
   selector: {{- include "manager.selector" . | nindent 4 }}
@@ -20,10 +20,10 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ $name | quote }}
   labels: {{- include "manager.labels" . | nindent 4 }}
 spec:
-  serviceName: {{ $name }}
+  serviceName: {{ $name | quote }}
   replicas: 1
   # Otherwise an upgrade does not replace a pod that fails to start.
   podManagementPolicy: Parallel
@@ -35,7 +35,7 @@ spec:
       annotations:
         checksum/config: {{ include "manager.config" . | sha256sum | quote }}
     spec:
-      serviceAccountName: {{ $name }}
+      serviceAccountName: {{ $name | quote }}
       enableServiceLinks: false
       # The manager has no shutdown procedure.
       terminationGracePeriodSeconds: 1
@@ -73,11 +73,19 @@ spec:
               if [ -e /etc/millrace/settings/master-keys ]; then
                 ln -sf /etc/millrace/settings/master-keys .
               fi
-              exec millrace manager --listen 0.0.0.0:9650 --keys /etc/millrace/keys/access-keys.json \
+              case $POD_IP in
+                *:*) all='[::]' ;;
+                *) all=0.0.0.0 ;;
+              esac
+              exec millrace manager --listen "$all:9650" --keys /etc/millrace/keys/access-keys.json \
                 --tls-keystore /etc/millrace/tls/tls-combined.pem
           env:
-            - {name: MILLRACE_MANAGER_DIR, value: /var/lib/millrace/manager}
-            - {name: MILLRACE_MANAGER_KUBERNETES, value: /etc/millrace/config/kubernetes.json}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- $own := dict "MILLRACE_MANAGER_DIR" "/var/lib/millrace/manager" "MILLRACE_MANAGER_KUBERNETES" "/etc/millrace/config/kubernetes.json" }}
+            {{- range $variable, $value := merge $own (.Values.manager.env | default dict) }}
+            - {name: {{ $variable | quote }}, value: {{ include "manager.literal" $value }} }
+            {{- end }}
           {{- with .Values.manager.environmentSecret }}
           envFrom:
             - secretRef: {name: {{ . | quote }} }
@@ -98,6 +106,9 @@ spec:
             - {name: config, mountPath: /etc/millrace/config}
             - {name: keys, mountPath: /etc/millrace/keys}
             - {name: tls, mountPath: /etc/millrace/tls}
+            {{- range $at, $secret := .Values.manager.secrets }}
+            - {name: secret-{{ $at }}, mountPath: {{ printf "/etc/millrace/secrets/%s" $secret | quote }} }
+            {{- end }}
             {{- if .Values.manager.settingsSecret }}
             - {name: settings, mountPath: /etc/millrace/settings}
             {{- end }}
@@ -110,6 +121,9 @@ spec:
           configMap: {name: {{ $name | quote }} }
         {{- $secrets := dict "keys" (include "manager.keysSecret" .) "tls" (include "manager.tlsSecret" .)
           "settings" .Values.manager.settingsSecret "files" .Values.filesSecret }}
+        {{- range $at, $secret := .Values.manager.secrets }}
+        {{- $_ := set $secrets (printf "secret-%d" $at) $secret }}
+        {{- end }}
         {{- range $volume, $secret := $secrets }}
         {{- if $secret }}
         - name: {{ $volume }}
@@ -122,7 +136,7 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         {{- with .Values.manager.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:

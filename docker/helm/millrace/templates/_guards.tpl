@@ -65,3 +65,25 @@
 {{- define "millrace.templateBytes" -}}
 {{- include "millrace.bytes" (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage -}}
 {{- end -}}
+
+{{/* A node that uses the second certificate is rejected by one that does not trust it yet, or any more. */}}
+{{- define "millrace.guardNewCa" -}}
+{{- $stage := .Values.tls.newCa | default "" | toString -}}
+{{- $name := include "millrace.name" . -}}
+{{- if not (has $stage (list "" "trust" "use")) -}}
+{{- fail (printf "tls.newCa=%s: set it to trust, and in a later upgrade to use" $stage) -}}
+{{- else if and $stage (or .Values.tls.secret (not (lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name)))) -}}
+{{- fail "tls.newCa replaces the certificate that an earlier installation has generated; there is none, so leave it empty" -}}
+{{- end -}}
+
+{{- if not .Values.tls.secret -}}
+{{- range $pod := (lookup "v1" "Pod" .Release.Namespace "").items -}}
+{{- if regexMatch (printf "^%s-(brokers|controllers)-[0-9]+$" $name) $pod.metadata.name -}}
+{{- $current := dig "metadata" "annotations" "millrace/new-ca" "" $pod -}}
+{{- if eq (printf "%s%s" $stage $current) "use" -}}
+{{- fail (printf "tls.newCa=%q: pod %s runs with %q, and the two cannot connect; keep its value, or set trust and wait for the rollout" $stage $pod.metadata.name $current) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

@@ -4,7 +4,7 @@
 
 {{- define "millrace.labels" -}}
 app.kubernetes.io/name: millrace
-app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
@@ -13,7 +13,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{/* Labels that choose the pods of a role: (list $ "controllers") */}}
 {{- define "millrace.pods" -}}
 app.kubernetes.io/name: millrace
-app.kubernetes.io/instance: {{ (index . 0).Release.Name }}
+app.kubernetes.io/instance: {{ (index . 0).Release.Name | quote }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
@@ -69,7 +69,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 
 {{- define "millrace.containerDefaults" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: {{ printf "%s:%s" .Values.image.repository (include "millrace.value" (.Values.image.tag | default .Chart.AppVersion)) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
@@ -83,8 +83,7 @@ securityContext:
 {{- $role := .role -}}
 {{- $values := index $root.Values $role -}}
 {{- $name := printf "%s-%s" (include "millrace.name" $root) $role -}}
-{{- $readsNode := and (eq $role "brokers") (include "millrace.readsNode" $root) -}}
-{{- $ownRack := or (hasKey $root.Values.config "broker.rack") (hasKey $values.config "broker.rack") -}}
+{{- $pod := include "millrace.pod" . -}}
 {{- include "millrace.guardStorage" (list $root $role) -}}
 apiVersion: v1
 kind: Service
@@ -113,6 +112,7 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "millrace.labels" $root | nindent 4 }}
+  annotations: {millrace/pod-checksum: {{ sha256sum $pod | quote }} }
 spec:
   serviceName: {{ $name }}
   replicas: {{ $values.replicas }}
@@ -120,102 +120,18 @@ spec:
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "millrace.pods" (list $root $role) | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- include "millrace.pods" (list $root $role) | nindent 8 }}
-      # What most installations of Prometheus look for.
-      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "11001", prometheus.io/path: /metrics}
-    spec:
-      {{- include "millrace.podDefaults" (list $root $values) | nindent 6 }}
-      # Leaders move away before a node stops.
-      terminationGracePeriodSeconds: 60
-      {{- if $readsNode }}
-      serviceAccountName: {{ $name }}
-      initContainers:
-        - {{- include "millrace.zoneContainer" $root | nindent 10 }}
-      {{- end }}
-      topologySpreadConstraints:
-        {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
-        - maxSkew: 1
-          topologyKey: {{ . }}
-          whenUnsatisfiable: {{ if $root.Values.requireSpreading }}DoNotSchedule{{ else }}ScheduleAnyway{{ end }}
-          labelSelector:
-            matchLabels: {{- include "millrace.pods" (list $root $role) | nindent 14 }}
-        {{- end }}
-      containers:
-        - name: {{ trimSuffix "s" $role }}
-          {{- include "millrace.containerDefaults" $root | nindent 10 }}
-          command: [sh, -c]
-          # The number of the pod makes the id of the node, and its name the host that others use.
-          args:
-            - >-
-              exec /etc/kafka/docker/run KAFKA_NODE_ID=$(({{ .first }} + ${HOSTNAME##*-})) {{ .arguments }}
-              {{- if and $readsNode (not $ownRack) }} "KAFKA_BROKER_RACK=`cat /tmp/zone`"{{ end }}
-          env:
-            {{- $common := dict
-              "process.roles" (trimSuffix "s" $role)
-              "controller.quorum.voters" (include "millrace.voters" $root)
-              "controller.listener.names" "CONTROLLER"
-              "ssl.keystore.type" "PEM"
-              "ssl.keystore.location" "/etc/kafka/secrets/tls/tls-combined.pem"
-              "ssl.truststore.type" "PEM"
-              "ssl.truststore.location" "/etc/kafka/secrets/tls/ca.crt"
-              "ssl.principal.mapping.rules" "RULE:^CN=([^,]+).*$/$1/,DEFAULT"
-              "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" }}
-            {{- $all := mergeOverwrite $common .settings $root.Values.config $values.config }}
-            {{- /* The nodes get a principal that no SCRAM user has by accident. Values add to these two settings. */}}
-            {{- $nodes := printf "RULE:^CN=%s(,.*)?$/millrace-node@%s/" (include "millrace.name" $root) (include "millrace.name" $root) }}
-            {{- $_ := set $all "ssl.principal.mapping.rules" (printf "%s,%s" $nodes (get $all "ssl.principal.mapping.rules")) }}
-            {{- $superUsers := list "User:admin" (printf "User:millrace-node@%s" (include "millrace.name" $root)) (get $all "super.users") }}
-            {{- $_ := set $all "super.users" ($superUsers | compact | join ";") }}
-            {{- range $key, $value := $all }}
-            - name: {{ include "millrace.variable" $key }}
-              value: {{ include "millrace.value" $value | quote }}
-            {{- end }}
-            {{- if eq $role "brokers" }}
-            - name: KAFKA_BROKER_RACK
-              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-            - name: MILLRACE_BOOTSTRAP_SERVER
-              value: "{{ include "millrace.name" $root }}.{{ $root.Release.Namespace }}.svc:9092"
-            - name: MILLRACE_COMMAND_CONFIG
-              value: /etc/kafka/secrets/admin/admin.properties
-            {{- end }}
-          ports:
-            {{- range .ports }}
-            - {name: {{ .name }}, containerPort: {{ .port }}}
-            {{- end }}
-          livenessProbe:
-            httpGet: {path: /livez, port: http}
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: {path: /readyz, port: http}
-            periodSeconds: 5
-          resources: {{- toYaml $values.resources | nindent 12 }}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/kafka/data}
-            - {name: tls, mountPath: /etc/kafka/secrets/tls, readOnly: true}
-            - {name: admin, mountPath: /etc/kafka/secrets/admin, readOnly: true}
-            - {name: tmp, mountPath: /tmp}
-      volumes:
-        - {name: tmp, emptyDir: {}}
-        {{- if $readsNode }}
-        - {{- include "millrace.zoneVolume" $root | nindent 10 }}
-        {{- end }}
-        - name: tls
-          secret: {secretName: {{ include "millrace.tlsSecret" $root }}, defaultMode: 0440}
-        - name: admin
-          secret: {secretName: {{ include "millrace.adminSecret" $root }}, defaultMode: 0440}
+  template: {{- $pod | nindent 4 }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
         {{- with $values.storage.className }}
-        storageClassName: {{ . }}
+        storageClassName: {{ include "millrace.value" . | quote }}
         {{- end }}
         resources:
           requests:
-            storage: {{ $values.storage.size }}
+            storage: {{ include "millrace.value" $values.storage.size | quote }}
 {{- end }}
 
 {{/* A value as Kafka reads it. Helm reads numbers as floats, which it would print with an exponent. */}}
@@ -227,4 +143,9 @@ spec:
 {{- else -}}
 {{- toString . -}}
 {{- end -}}
+{{- end -}}
+
+{{/* Empty for `helm template`, which sees no cluster. */}}
+{{- define "millrace.isConnected" -}}
+{{- if .Capabilities.APIVersions.Has "apps/v1/StatefulSet" }}true{{ end -}}
 {{- end -}}

@@ -1,6 +1,19 @@
 {{/* Kubernetes labels a pod with its zone from version 1.35 on. Before that, an init container reads the node's label. */}}
 {{- define "millrace.readsNode" -}}
-{{- if and (dig "readNodeZone" true .Values.brokers) (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}true{{ end -}}
+{{- $reads := and (dig "readNodeZone" true .Values.brokers) (not (include "millrace.predatesRacks" .)) -}}
+{{- if and $reads (semverCompare "<1.35.0-0" .Capabilities.KubeVersion.Version) }}true{{ end -}}
+{{- end -}}
+
+{{/* A release from before 0.3.0 has no ClusterRole, and its owner may not be allowed to create one. */}}
+{{- define "millrace.predatesRacks" -}}
+{{- $service := lookup "v1" "Service" .Release.Namespace (include "millrace.name" .) -}}
+{{- $isOld := regexMatch "^0[.][12][.]" (dig "metadata" "labels" "app.kubernetes.io/version" "" $service) -}}
+{{- $wasOld := dig "metadata" "annotations" "millrace/predates-racks" "" $service -}}
+{{- if and (or $isOld $wasOld) (not .Values.brokers.addRacks) }}true{{ end -}}
+{{- end -}}
+
+{{- define "millrace.serviceAccount" -}}
+{{ .Values.serviceAccount | default (printf "%s-brokers" (include "millrace.name" .)) }}
 {{- end -}}
 
 {{/* Writes /tmp/zone. It needs only the shell and openssl, so it works with the images of earlier releases. */}}

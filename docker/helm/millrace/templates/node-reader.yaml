@@ -22,5 +22,7 @@ metadata:
   labels: {{- include "millrace.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role | quote }} }
 subjects:
-  - {kind: ServiceAccount, name: {{ $account | quote }}, namespace: {{ .Release.Namespace | quote }} }
+  {{- range list $account (include "millrace.serviceAccount" .) | uniq }}
+  - {kind: ServiceAccount, name: {{ . | quote }}, namespace: {{ $.Release.Namespace | quote }} }
+  {{- end }}
 {{- end }}

@@ -3,7 +3,16 @@ with `helm template` name secrets of your own. */ -}}
 {{- $name := include "millrace.name" . }}
 {{- $tls := printf "%s-tls" $name }}
 {{- $admin := printf "%s-admin" $name }}
-{{- $authority := genCA $name 3650 }}
+{{- include "millrace.guardNewCa" . }}
+{{- /* OpenSSL takes a certificate with the subject of its CA for self-signed. */}}
+{{- $authority := genCA (printf "%s-ca%s" $name (empty .Values.tls.newCa | ternary "" "-2")) 3650 }}
+{{- $service := printf "%s.%s" $name .Release.Namespace }}
+{{- $hosts := list "localhost" $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain)
+  (printf "*.%s" (include "millrace.domain" (list . "controllers"))) (printf "*.%s" (include "millrace.domain" (list . "brokers"))) }}
+{{- $made := genSignedCert $name nil $hosts 3650 $authority }}
+{{- $data := dict "ca.crt" (b64enc $authority.Cert) "tls-combined.pem" (printf "%s%s" $made.Key $made.Cert | b64enc) }}
+{{- $first := (lookup "v1" "Secret" .Release.Namespace $tls).data | default $data }}
+{{- $trusted := get $first "ca.crt" | b64dec }}
 {{- if not .Values.tls.secret }}
 apiVersion: v1
 kind: Secret
@@ -12,18 +21,22 @@ metadata:
   labels: {{- include "millrace.labels" . | nindent 4 }}
   # The volumes stay, too, and know no other password and no other authority.
   annotations: {helm.sh/resource-policy: keep}
-data:
-  {{- with lookup "v1" "Secret" .Release.Namespace $tls }}
-  {{- toYaml .data | nindent 2 }}
-  {{- else }}
-  {{- $service := printf "%s.%s" $name .Release.Namespace }}
-  {{- $hosts := list "localhost" $name $service (printf "%s.svc" $service) (printf "%s.svc.%s" $service .Values.clusterDomain)
-    (printf "*.%s" (include "millrace.domain" (list . "controllers"))) (printf "*.%s" (include "millrace.domain" (list . "brokers"))) }}
-  {{- $made := genSignedCert $name nil $hosts 3650 $authority }}
-  ca.crt: {{ $authority.Cert | b64enc }}
-  tls-combined.pem: {{ printf "%s%s" $made.Key $made.Cert | b64enc }}
-  {{- end }}
+data: {{- toYaml $first | nindent 2 }}
 {{- end }}
+{{- if .Values.tls.newCa }}
+{{- $_ := set $data "ca.crt" (printf "%s%s" $authority.Cert $trusted | b64enc) }}
+{{- $second := (lookup "v1" "Secret" .Release.Namespace (printf "%s-2" $tls)).data | default $data }}
+{{- $trusted = get $second "ca.crt" | b64dec }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $tls }}-2
+  labels: {{- include "millrace.labels" . | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep}
+data: {{- toYaml $second | nindent 2 }}
+{{- end }}
+{{- $certificates := printf "ssl.truststore.certificates=%s" ($trusted | replace "\n" "\\n") }}
 {{- if not .Values.admin.secret }}
 ---
 apiVersion: v1
@@ -35,12 +48,16 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
 data:
   {{- with lookup "v1" "Secret" .Release.Namespace $admin }}
+  {{- if $.Values.tls.newCa }}
+  {{- $properties := get .data "admin.properties" | b64dec }}
+  {{- $_ := set .data "admin.properties" (regexReplaceAllLiteral "ssl.truststore.certificates=.*" $properties $certificates | b64enc) }}
+  {{- end }}
   {{- toYaml .data | nindent 2 }}
   {{- else }}
   {{- $password := randAlphaNum 32 }}
   {{- $trust := "ssl.truststore.location=/etc/kafka/secrets/tls/ca.crt" }}
   {{- if not .Values.tls.secret }}
-  {{- $trust = printf "ssl.truststore.certificates=%s" ($authority.Cert | replace "\n" "\\n") }}
+  {{- $trust = $certificates }}
   {{- end }}
   {{- $lines := list "security.protocol=SASL_SSL" "ssl.truststore.type=PEM" $trust "sasl.mechanism=SCRAM-SHA-512"
     (printf "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"admin\" password=\"%s\";" $password) }}

@@ -9,6 +9,7 @@ from test_kubernetes_support import PATIENCE, ZONES, Outages, kubernetes, object
 from test_support import wait_for
 
 CHART = ROOT / "docker/helm/millrace"
+NO_DELAY = r"config.readiness\.rollout\.delay\.ms=0"
 
 
 def upgrade(*settings):
@@ -33,7 +34,13 @@ def upgrades():
             return sum(pod.is_ready for pod in list(nodes.pods.values()))
 
         run("kubectl", "cordon", "zone-b-0", "zone-c-0")
-        values = ["image.tag=test", "requireSpreading=true", "brokers.replicas=4", "brokers.storage.size=1024Mi"]
+        values = [
+            "image.tag=test",
+            "requireSpreading=true",
+            "brokers.replicas=4",
+            "brokers.storage.size=1024Mi",
+            NO_DELAY,
+        ]
         run("helm", "install", "events", CHART, *(f"--set={it}" for it in values))
         wait_for("the scheduler", lambda: str(objects("pods")).count("'Unschedulable'") == 5)
         run("kubectl", "uncordon", "zone-b-0", "zone-c-0")
@@ -56,6 +63,7 @@ def upgrades():
             if line.startswith("kubectl "):
                 command = line.replace("kubectl", f"{tool('kubectl')} --kubeconfig={KUBECONFIG}", 1)
                 subprocess.run(command, shell=True, check=True)
+        refused("drain-check", "brokers.storage.size=2Gi", "brokers.replicas=3")
         assert upgrade("brokers.storage.size=2Gi").returncode == 0
         wait_for(
             "larger volumes", lambda: {it["status"]["capacity"]["storage"] for it in objects("pvc").values()} == {"2Gi"}

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -37,6 +38,11 @@ def image(reference):
     return None
 
 
+def expand(text, variables):
+    """Replaces $(NAME) if the variable is defined, and $$ by $."""
+    return re.sub(r"\$\$|\$\(([^)]*)\)", lambda it: "$" if it[0] == "$$" else variables.get(it[1], it[0]), text)
+
+
 def timestamp():
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
 
@@ -70,7 +76,7 @@ class Container:
             options += mount(directory, entry["mountPath"], is_read_only or entry.get("readOnly", False))
         options += ["--remount-ro", "/", "--chdir", spec.get("workingDir", "/")]
 
-        words = [self.expand(word) for word in spec["command"] + spec.get("args", [])]
+        words = [expand(word, variables) for word in spec["command"] + spec.get("args", [])]
         reader, writer = os.pipe()
         command = ["nsenter", f"--net=/proc/{namespace}/ns/net", "bwrap", "--info-fd", str(writer), *options]
         with open(log, "w") as output:
@@ -87,11 +93,6 @@ class Container:
         with open(reader) as info:
             self.pid = json.load(info)["child-pid"]
         self.started = timestamp()
-
-    def expand(self, word):
-        for name, value in self.env.items():
-            word = word.replace(f"$({name})", value)
-        return word
 
     def signal(self, number=signal.SIGKILL):
         if self.process.poll() is None:

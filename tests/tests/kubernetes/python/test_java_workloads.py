@@ -311,6 +311,23 @@ def connectors():
         wait_for("the line", lambda: "appuser" in manager.admin("mutual", "consume", "users"))
 
 
+def evicted_worker():
+    with kubernetes(nodes_per_zone=1, ipv6=True) as nodes:
+        manager = install_with_s3(nodes)
+        manager.millrace("cluster", "create", "east", "--broker-count", 1)
+        manager.admin("east", "topic", "create", "users")
+        settings = ["connector.class=FileStreamSource", "file=/etc/passwd", "topic=users"]
+        manager.millrace("connector", "create", "reader", "--cluster", "east", *(f"-c{it}" for it in settings))
+        wait_for("the line", lambda: "appuser" in manager.admin("east", "consume", "users"))
+
+        [worker] = pods_of(nodes, "connect-worker")
+        worker.evict()
+        wait_for("the deletion of the failed pod", lambda: not nodes.pod(worker.name))
+        manager.millrace("connector", "pause", "reader")
+        assert manager.status("connector", "reader")["state"] == "PAUSED"
+        assert [it["worker"] for it in manager.status("connector", "reader")["tasks"]] == [1]
+
+
 def old_jar():
     """A job for Flink 1.20 that copies one Kinesis stream to another, and numbers the records."""
     libraries = os.environ["CONNECTOR_JARS"]
@@ -351,7 +368,7 @@ def old_jar():
 
 
 def applications():
-    with kubernetes(nodes_per_zone=1) as nodes:
+    with kubernetes(nodes_per_zone=1, ipv6=True) as nodes:
         manager = install_with_s3(nodes)
         manager.millrace("cluster", "create", "data", "--broker-count", 1, "--listeners", "plaintext,iam")
         status = manager.status("cluster", "data")

@@ -32,9 +32,9 @@ if os.getpid() != 1:
 
 
 @contextmanager
-def kubernetes(nodes_per_zone=2):
+def kubernetes(nodes_per_zone=2, ipv6=False):
     start_control_plane()
-    nodes = Nodes({f"{zone}-{number}": zone for zone in ZONES for number in range(nodes_per_zone)})
+    nodes = Nodes({f"{zone}-{number}": zone for zone in ZONES for number in range(nodes_per_zone)}, ipv6)
     labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
     request("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE, "labels": labels}})
     wait_for("the controller manager", lambda: (NAMESPACE, "kube-root-ca.crt") in nodes.cache["configmaps"].items)
@@ -177,8 +177,8 @@ class Ledger:
 
     BATCH = 200
 
-    def __init__(self, servers, topic):
-        self.servers, self.topic = servers, topic
+    def __init__(self, servers, topic, security=()):
+        self.servers, self.topic, self.security = servers, topic, security
         self.acknowledged, self.stopping = [], threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
         self.thread.start()
@@ -189,6 +189,7 @@ class Ledger:
             "enable.idempotence=true",
             "message.timeout.ms=20000",
             "socket.connection.setup.timeout.ms=2000",
+            *self.security,
         ]
         command = ["kcat", "-P", "-K:", "-b", self.servers, "-t", self.topic, *(f"-X{it}" for it in settings)]
 
@@ -209,7 +210,9 @@ class Ledger:
         self.stopping.set()
         self.thread.join()
 
-        stored = Counter(map(int, millrace("-b", self.servers, "consume", self.topic).split()))
+        stored = Counter(
+            map(int, millrace("-b", self.servers, *(f"-X{it}" for it in self.security), "consume", self.topic).split())
+        )
         assert not set(self.acknowledged) - set(stored), "acknowledged records are lost"
         assert max(stored.values()) == 1, "records are repeated"
         print(f"{len(self.acknowledged)} records were acknowledged, and {len(stored)} are stored", flush=True)

@@ -25,7 +25,7 @@ HOSTS_BYTES = 16384
 class Nodes:
     """`zones` has the zone of each node."""
 
-    def __init__(self, zones):
+    def __init__(self, zones, ipv6):
         self.zones, self.lost, self.pods = zones, set(), {}
         self.cache = {kind: Watch(kind) for kind in KINDS}
         self.balancers, self.routes, self.hosts = {}, set(), ""
@@ -33,6 +33,13 @@ class Nodes:
         self.heartbeat_at = 0
         self.lock = threading.Lock()
         self.observers = []
+        self.ipv6 = ipv6
+        # The names of the pods whose image cannot be pulled.
+        self.failing_pulls = set()
+        # A pod's name leads to its last address for this long after the pod is gone.
+        self.dns_cache_seconds, self.cached_names = 0, {}
+        if ipv6:
+            shell("ip address add fd77::1/64 dev pods nodad")
 
         (HOME / "passwd").write_text("appuser:x:1000:1000::/tmp:/bin/bash\n")
         HOSTS.write_text("127.0.0.1 localhost\n")
@@ -110,8 +117,8 @@ class Nodes:
         for uid, pod in scheduled.items():
             if not self.is_lost(pod):
                 if uid not in self.pods:
-                    self.pods[uid] = Pod(pod, self.cache)
-                self.pods[uid].step(pod)
+                    self.pods[uid] = Pod(pod, self.cache, self.ipv6)
+                self.pods[uid].step(pod, can_pull=pod["metadata"]["name"] not in self.failing_pulls)
 
     def provide_volumes(self):
         for claim in self.cache["persistentvolumeclaims"].all():
@@ -132,7 +139,9 @@ class Nodes:
     def endpoints(self, service):
         selector = service["spec"].get("selector")
         pods = [
-            it for it in self.pods.values() if selector and selector.items() <= it.pod["metadata"]["labels"].items()
+            it
+            for it in self.pods.values()
+            if selector and selector.items() <= it.pod["metadata"].get("labels", {}).items()
         ]
         return [it for it in pods if it.is_ready or service["spec"].get("publishNotReadyAddresses")]
 
@@ -162,13 +171,20 @@ class Nodes:
             for pod in self.endpoints(service):
                 lines.append(f"{pod.ip} {name} {name}.cluster.local")
                 if pod.pod["spec"].get("subdomain") == service["metadata"]["name"]:
-                    lines.append(f"{pod.ip} {pod.name}.{name}.cluster.local")
+                    host = f"{pod.name}.{name}.cluster.local"
+                    lines.append(f"{self.cached_address(host, pod.ip)} {host}")
 
         text = "\n".join(lines) + "\n"
         if text != self.hosts:
             self.hosts = text
             with open(HOSTS, "r+b", buffering=0) as file:
                 file.write(text.encode().ljust(HOSTS_BYTES, b"\n"))
+
+    def cached_address(self, host, current):
+        address, confirmed_at = self.cached_names.get(host, (current, 0))
+        if address == current or time.monotonic() >= confirmed_at + self.dns_cache_seconds:
+            self.cached_names[host] = current, time.monotonic()
+        return self.cached_names[host][0]
 
     def serve_logs(self):
         nodes = self

@@ -10,7 +10,7 @@ import socket
 import subprocess
 import time
 
-from test_container import Container, image
+from test_container import Container, expand, image
 from test_control_plane import GATEWAY, path_of, request, shell
 from test_support import HOME, wait_for
 
@@ -24,7 +24,7 @@ numbers = itertools.count(2)
 class Pod:
     """`cache` has a `Watch` for each kind."""
 
-    def __init__(self, pod, cache):
+    def __init__(self, pod, cache, ipv6):
         self.pod, self.cache = pod, cache
         self.name, self.namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
         self.dir = PODS / f"{self.name}-{pod['metadata']['uid'][:8]}"
@@ -33,6 +33,7 @@ class Pod:
         self.position, self.container, self.reported = 0, None, None
         self.start_at = self.probe_at = self.kill_at = 0
         self.is_ready, self.result, self.token, self.projected = False, None, None, {}
+        self.is_evicted = False
 
         number = next(numbers)
         self.ip, self.link = f"10.77.{number // 250}.{number % 250 + 2}", f"pod{number}"
@@ -41,6 +42,10 @@ class Pod:
         wait_for("the namespace", lambda: os.readlink(f"/proc/{self.sandbox.pid}/ns/net") != own)
         shell(f"ip link add {self.link} master pods up type veth peer name eth0 netns {self.sandbox.pid}")
         self.network(f"ip link set lo up && ip link set eth0 up && ip address add {self.ip}/16 dev eth0")
+        if ipv6:
+            # The other address stays unpublished, and leads only to the API server and S3.
+            self.ip = f"fd77::{number}"
+            self.network(f"ip address add {self.ip}/64 dev eth0 nodad")
         self.dir.mkdir(parents=True)
 
     def network(self, line):
@@ -62,12 +67,14 @@ class Pod:
             found |= {key: it.decode() for key, it in self.data("secrets", source["secretRef"]["name"]).items()}
         for it in spec.get("env", []):
             reference = it.get("valueFrom", {}).get("fieldRef")
-            found[it["name"]] = self.field(reference["fieldPath"]) if reference else it.get("value", "")
+            found[it["name"]] = self.field(reference["fieldPath"]) if reference else expand(it.get("value", ""), found)
         return found
 
     def files(self, source):
         if "secret" in source:
-            return self.data("secrets", source["secret"]["secretName"])
+            secret = source["secret"]
+            data = self.data("secrets", secret.get("secretName") or secret["name"])
+            return {it["path"]: data[it["key"]] for it in secret["items"]} if "items" in secret else data
         if "configMap" in source:
             return self.data("configmaps", source["configMap"]["name"])
         if "downwardAPI" in source:
@@ -99,10 +106,10 @@ class Pod:
         files = self.files(volume)
         if self.projected.get(directory) != files:
             self.projected[directory] = files
-            project(directory, files, volume.get("secret", {}).get("defaultMode", 0o644))
+            project(directory, files, (volume.get("secret") or volume.get("projected", {})).get("defaultMode", 0o644))
         return directory, True
 
-    def step(self, pod):
+    def step(self, pod, can_pull):
         """Returns whether the pod is gone."""
         self.pod = pod
         if "deletionTimestamp" in pod["metadata"]:
@@ -111,7 +118,7 @@ class Pod:
         try:
             volumes = {it["name"]: self.volume(it) for it in pod["spec"].get("volumes", [])}
             if not self.container and not self.result and time.monotonic() >= self.start_at:
-                self.start(volumes)
+                self.start(volumes, can_pull)
         except KeyError as missing:
             # As a kubelet does, it waits for a Secret or a volume.
             if not self.container:
@@ -122,9 +129,9 @@ class Pod:
         self.report()
         return False
 
-    def start(self, volumes):
+    def start(self, volumes, can_pull):
         spec, status = self.specs[self.position], self.statuses[self.position]
-        if not image(spec["image"]):
+        if not can_pull or not image(spec["image"]):
             status["state"] = {"waiting": {"reason": "ErrImagePull", "message": f"failed to pull {spec['image']}"}}
             return
 
@@ -149,7 +156,7 @@ class Pod:
         has_failed = status["state"]["terminated"]["exitCode"] != 0
         if not is_main and not has_failed:
             self.position += 1
-        elif self.pod["spec"]["restartPolicy"] == "Never":
+        elif self.is_evicted or self.pod["spec"]["restartPolicy"] == "Never":
             self.result = "Failed" if has_failed else "Succeeded"
         else:
             status["lastState"], status["state"] = status["state"], {"waiting": {"reason": "CrashLoopBackOff"}}
@@ -211,6 +218,11 @@ class Pod:
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.pod["metadata"]["uid"]}}
         request("DELETE", path_of(self.pod, "pods"), options, accept=[404, 409])
         return True
+
+    def evict(self):
+        """As a kubelet that is short of memory: the pod stays in the API, as Failed."""
+        self.is_evicted = True
+        self.container.signal()
 
     def power_off(self):
         """The link goes first, so that no peer is told of the end of a connection."""

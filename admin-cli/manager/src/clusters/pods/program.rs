@@ -55,6 +55,7 @@ pub fn of(clusters: &Clusters, config: &Config, cluster: &Cluster, node: &Node) 
         cpu_millis: memory_bytes * 1000 / (GIB_PER_CPU * GIB),
         memory_bytes,
         claim: Some(name.clone()),
+        service_account: config.broker_service_account.clone(),
         affinity: Some(affinity(config, site, node)),
         ports: vec![("http", HTTP_PORT)],
         readiness: Some(probe("/readyz")),

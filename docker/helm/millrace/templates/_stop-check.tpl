@@ -1,0 +1,69 @@
+{{/* Fails if a broker that leaves has replicas, or if the last pods of `roles` may not stop. It runs the new image, so it
+also fails if that cannot be pulled: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
+{{- define "millrace.stopCheck" -}}
+{{- $root := .root -}}
+{{- $name := include "millrace.name" $root -}}
+{{- /* The upgrade to `trust` creates the second Secret only after this hook. */ -}}
+{{- $tls := include "millrace.tlsSecret" $root -}}
+{{- if and $root.Values.tls.newCa (or (eq .hook "pre-rollback") (lookup "v1" "Secret" $root.Release.Namespace (printf "%s-2" $tls))) -}}
+{{- $tls = printf "%s-2" $tls -}}
+{{- end -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-drain-check
+  labels: {{- include "millrace.labels" $root | nindent 4 }}
+  annotations:
+    helm.sh/hook: {{ .hook }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    spec:
+      restartPolicy: Never
+      {{- include "millrace.podDefaults" (list $root $root.Values.brokers) | nindent 6 }}
+      containers:
+        - name: check
+          {{- include "millrace.containerDefaults" $root | nindent 10 }}
+          command: [sh, -ec]
+          args:
+            - |
+              last={{ add 99 (int $root.Values.brokers.replicas) }}
+              brokers=`millrace broker list -o name`
+              for id in $brokers; do
+                [ "$id" -gt $last ] || continue
+                described=`millrace broker describe "$id"`
+                if ! echo "$described" | grep -Eq '^replicas:? +0$'; then
+                  echo "broker $id has replicas; run 'millrace broker drain $id' first" >&2
+                  exit 1
+                fi
+              done
+
+              stopping=
+              {{- if has "brokers" .roles }}
+              # A broker that is being added stops no other before it is ready.
+              if echo "$brokers" | grep -qx $last; then stopping=$last; fi
+              {{- end }}
+              {{- if has "controllers" .roles }}
+              stopping="$stopping {{ sub (int $root.Values.controllers.replicas) 1 }}"
+              {{- end }}
+              [ -n "$stopping" ] || exit 0
+              if ! millrace cluster can-stop --help > /dev/null 2>&1; then
+                echo "the image is of release 0.3.0 or earlier, and cannot check whether a node may stop" >&2
+                exit 0
+              fi
+              exec millrace cluster can-stop $stopping --allow-unavoidable --wait 10
+          env:
+            - {name: MILLRACE_BOOTSTRAP_SERVER, value: "{{ $name }}.{{ $root.Release.Namespace }}.svc:9092"}
+            - {name: MILLRACE_COMMAND_CONFIG, value: /etc/kafka/secrets/admin/admin.properties}
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources: {{- toYaml $root.Values.controllers.resources | nindent 12 }}
+          volumeMounts:
+            - {name: tls, mountPath: /etc/kafka/secrets/tls, readOnly: true}
+            - {name: admin, mountPath: /etc/kafka/secrets/admin, readOnly: true}
+      volumes:
+        - name: tls
+          secret: {secretName: {{ $tls | quote }}, defaultMode: 0440}
+        - name: admin
+          secret: {secretName: {{ include "millrace.adminSecret" $root | quote }}, defaultMode: 0440}
+{{- end }}

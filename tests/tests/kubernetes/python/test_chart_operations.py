@@ -1,0 +1,217 @@
+"""Rollouts, rollbacks and recovery of both charts."""
+
+import json
+import subprocess
+
+from test_cluster_chart import CHART, NO_DELAY, refused, upgrade
+from test_container import ROOT
+from test_control_plane import attempt, request, run
+from test_kubernetes_support import (
+    NAMESPACE,
+    PATIENCE,
+    InstalledManager,
+    Ledger,
+    create_secret,
+    kubernetes,
+    objects,
+    secret,
+)
+from test_support import HOME, millrace, wait_for
+
+SERVERS = f"events.{NAMESPACE}.svc:9092"
+TEXT = 'a "b" $$ $(KAFKA_PROCESS_ROLES) `c` é\nd: #'
+
+
+class Release:
+    def __init__(self, nodes, *options, chart=CHART):
+        self.nodes = nodes
+        run("helm", "install", "events", chart, "--set=image.tag=test", f"--set={NO_DELAY}", *options)
+        self.settle()
+
+    def settle(self):
+        for role in ("controllers", "brokers"):
+            run("kubectl", "rollout", "status", f"statefulset/events-{role}", f"--timeout={PATIENCE}s")
+        wait_for("all pods", lambda: all(it.is_ready for it in self.pods()), PATIENCE)
+
+    def upgrade(self, *settings):
+        done = upgrade(*settings)
+        assert done.returncode == 0, done
+        self.settle()
+
+    def pods(self, role=""):
+        found = list(self.nodes.pods.values())
+        return [it for it in found if it.name.startswith(f"events-{role}") and "drain-check" not in it.name]
+
+    def execute(self, *words, pod="events-brokers-0", stdin=""):
+        done = self.nodes.pod(pod).container.execute(*words, stdin=stdin)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def take_down(self, name):
+        pod = self.nodes.pod(name)
+        self.nodes.failing_pulls.add(name)
+        pod.container.signal()
+        wait_for("the exit", lambda: not pod.container)
+
+    def readiness(self, name):
+        pod = self.nodes.pod(name)
+        return subprocess.getoutput(f"curl -s -m 5 http://{pod.ip}:11001/readyz") if pod else ""
+
+
+def kcat_settings(tls="events-tls"):
+    (HOME / "ca.pem").write_text(secret(tls)["ca.crt"])
+    password = secret("events-admin")["admin.scram"].split("password=")[1].rstrip("]")
+    sasl = ["sasl.mechanism=SCRAM-SHA-512", "sasl.username=admin", f"sasl.password={password}"]
+    return ["security.protocol=SASL_SSL", f"ssl.ca.location={HOME}/ca.pem", *sasl]
+
+
+def kcat(*args, tls="events-tls"):
+    command = ["kcat", "-b", SERVERS, *(f"-X{it}" for it in kcat_settings(tls)), *args]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+def rollouts():
+    with kubernetes(nodes_per_zone=1) as nodes:
+        release = Release(nodes)
+        release.execute("millrace", "topic", "create", "orders", "--partitions", 6)
+        ledger = Ledger(SERVERS, "orders", kcat_settings())
+        ledger.wait_for_progress()
+
+        first = set(release.pods())
+        pull = attempt("helm", "upgrade", "events", CHART, "--reuse-values", "--set=image.tag=none", "--timeout=5s")
+        assert "drain-check" in pull.stderr, pull
+        for name, risk in [("events-brokers-0", "min.insync.replicas"), ("events-controllers-0", "majority")]:
+            release.take_down(name)
+            refused("drain-check", "image.tag=next")
+            assert risk in run("kubectl", "logs", "job/events-drain-check")
+            nodes.failing_pulls.clear()
+            release.settle()
+        assert set(release.pods()) == first
+
+        # A broker fails after the hook has passed.
+        nodes.dns_cache_seconds = 10
+        second = nodes.pod("events-brokers-1")
+        assert upgrade(r"brokers.config.num\.partitions=2").returncode == 0
+        wait_for("the stale name", lambda: "have not reached" in release.readiness("events-brokers-2"))
+        release.take_down("events-brokers-0")
+        wait_for("the rollout to wait", lambda: "node 101 may not stop" in release.readiness("events-brokers-2"))
+        ledger.wait_for_progress()
+        eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": second.name}}
+        path = f"/api/v1/namespaces/{NAMESPACE}/pods/{second.name}/eviction"
+        assert request("POST", path, eviction, accept=[429])["code"] == 429
+        assert second.is_ready and nodes.pod(second.name) is second
+
+        nodes.dns_cache_seconds = 0
+        nodes.failing_pulls.clear()
+        release.settle()
+
+        release.upgrade("brokers.replicas=4")
+        release.execute("millrace", "topic", "create", "wide", "--partitions", 8)
+        assert "drain-check" in attempt("helm", "rollback", "events", 1).stderr
+        assert "millrace broker drain 103" in run("kubectl", "logs", "job/events-drain-check")
+        assert len(release.pods("brokers")) == 4
+        ledger.check()
+
+
+def old_release():
+    """The chart of release 0.2.0, which the owner of a namespace has installed."""
+    chart = HOME / "old"
+    chart.mkdir()
+    archive = subprocess.check_output(["git", "-C", ROOT, "archive", "8babb661:docker/helm/millrace"])
+    subprocess.run(["tar", "-xC", chart], input=archive, check=True)
+
+    with kubernetes(nodes_per_zone=1) as nodes:
+        run("kubectl", "create", "rolebinding", "owner", "--clusterrole=admin", "--user=owner")
+        release = Release(nodes, "--kube-as-user=owner", chart=chart)
+        release.execute("millrace", "topic", "create", "orders")
+        release.execute("millrace", "produce", "orders", stdin="one\n")
+        assert "certificate verify failed" in kcat("-L").stderr
+
+        fewest = []
+        nodes.observers.append(lambda: fewest.append(sum(it.is_ready for it in release.pods("brokers"))))
+        refused("set trust", "tls.newCa=use")
+        for stage in ("trust", "use"):
+            run(
+                "helm", "upgrade", "events", CHART, "--reuse-values", "--kube-as-user=owner", f"--set=tls.newCa={stage}"
+            )
+            release.settle()
+            assert release.execute("millrace", "consume", "orders") == "one\n"
+
+        assert min(fewest) == 2
+        assert kcat("-C", "-e", "-t", "orders", tls="events-tls-2").stdout == "one\n"
+        refused("keep its value", "tls.newCa=")
+
+        racks = ["upgrade", "events", CHART, "--reuse-values", "--dry-run=server", "--set=brokers.addRacks=true"]
+        assert "kind: ClusterRole" in run("helm", *racks)
+
+
+def copy_for_recovery(nodes, pod, container):
+    options = ["--copy-to=recovery", f"--container={container}", "--same-node", "--profile=restricted"]
+    run("kubectl", "debug", pod, *options, "--", "sleep", "infinity")
+    wait_for("the copy", lambda: nodes.pod("recovery") and nodes.pod("recovery").is_ready)
+    return nodes.pod("recovery").container
+
+
+def values_and_recovery():
+    values = {
+        "config": {"default.replication.factor": 1, "min.insync.replicas": 1},
+        "controllers": {"replicas": 1},
+        "brokers": {"replicas": 1, "config": {"broker.rack": "r$$1"}},
+        "env": {"TEXT": TEXT},
+        "environmentSecret": "123",
+        "secrets": ["123"],
+        "serviceAccount": "no",
+    }
+    (HOME / "values.json").write_text(json.dumps(values))
+
+    with kubernetes(nodes_per_zone=1, ipv6=True) as nodes:
+        create_secret("123", {"KEY": "secret"})
+        run("kubectl", "create", "serviceaccount", "no")
+        release = Release(nodes, f"--values={HOME}/values.json")
+        assert json.loads(release.execute("millrace", "broker", "list", "-o", "json"))[0]["rack"] == "r$$1"
+        assert release.execute("printenv", "TEXT", "KEY") == f"{TEXT}\nsecret\n"
+        assert release.execute("cat", "/etc/millrace/secrets/123/KEY") == "secret"
+        assert {it.pod["spec"]["serviceAccountName"] for it in release.pods()} == {"no"}
+        release.execute("millrace", "topic", "create", "orders")
+        release.execute("millrace", "produce", "orders", stdin="one\n")
+
+        recovery = copy_for_recovery(nodes, "events-brokers-0", "broker")
+        run("kubectl", "delete", "statefulset", "events-brokers", "--cascade=orphan")
+        run("kubectl", "delete", "pod", "events-brokers-0")
+        done = recovery.execute("millrace", "storage", "verify", "/var/lib/kafka/data")
+        assert done.returncode == 0, done
+        run("kubectl", "delete", "pod", "recovery", "--now")
+        run("helm", "upgrade", "events", CHART, "--reuse-values", "--no-hooks")
+        release.settle()
+        assert kcat("-C", "-e", "-t", "orders").stdout == "one\n"
+
+
+def managed_values_and_recovery():
+    with kubernetes(nodes_per_zone=1, ipv6=True) as nodes:
+        create_secret("123", {"KEY": "secret"})
+        run("kubectl", "create", "serviceaccount", "no")
+        own = {"env": {"TEXT": TEXT}, "secrets": ["123"], "serviceAccountAnnotations": {"role": "1"}}
+        manager = InstalledManager(nodes, brokerServiceAccount="no", manager=own)
+        assert manager.pod().container.execute("printenv", "TEXT").stdout == f"{TEXT}\n"
+        assert manager.pod().container.execute("cat", "/etc/millrace/secrets/123/KEY").stdout == "secret"
+        assert objects("serviceaccounts")["manager"]["metadata"]["annotations"]["role"] == "1"
+
+        manager.millrace("cluster", "create", "east", "--broker-count", 1)
+        client = ["-b", manager.status("cluster", "east")["bootstrap_plaintext"]]
+        millrace(*client, "topic", "create", "orders")
+        millrace(*client, "produce", "orders", stdin="one\n")
+        node = f"{manager.instance('east')}-1"
+        assert objects("pods")[f"{node}-0"]["spec"]["serviceAccountName"] == "no"
+
+        recovery = copy_for_recovery(nodes, f"{node}-0", "broker")
+        run("kubectl", "delete", "statefulset", "manager", "--cascade=foreground")
+        run("kubectl", "delete", "statefulset", node, "--cascade=foreground")
+        done = recovery.execute("millrace", "storage", "verify", "/var/lib/millrace/work/data")
+        assert done.returncode == 0, done
+        run("kubectl", "delete", "pod", "recovery", "--now")
+
+        run("kubectl", "patch", "pvc", "data-manager-0", "-p", '{"spec":{"resources":{"requests":{"storage":"20Gi"}}}}')
+        manager.upgrade(manager={**own, "storage": {"size": "20Gi"}})
+        wait_for("the broker", lambda: nodes.pod(f"{node}-0") and nodes.pod(f"{node}-0").is_ready)
+        assert millrace(*client, "consume", "orders") == "one\n"
+        assert objects("pvc")["data-manager-0"]["status"]["capacity"]["storage"] == "20Gi"
