@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millrace_client::pool::{Lease, Pool};
@@ -40,11 +40,7 @@ impl Lane {
 }
 
 #[derive(Default)]
-pub struct Peers {
-    pools: Mutex<HashMap<Lane, Arc<Pool>>>,
-    /// The time of this broker's latest readiness check, if that failed.
-    pub(crate) unready_at: Mutex<Option<Instant>>,
-}
+pub struct Peers(Mutex<HashMap<Lane, Arc<Pool>>>);
 
 impl Peers {
     /// See [`Pool::lease`].
@@ -56,7 +52,7 @@ impl Peers {
         node: NodeId,
         lane: Lane,
     ) -> Result<Lease, CallError> {
-        let pool = self.pools.lock().entry(lane).or_default().clone();
+        let pool = self.0.lock().entry(lane).or_default().clone();
         pool.lease(node, images.clone(), &|| {
             let client_id = format!("broker-{}-{}", config.node_id, lane.name());
             open(&images.borrow(), node, client_id, config, tls)

@@ -45,3 +45,36 @@ fn a_partition_without_a_target_stops_no_other() -> Result<()> {
     assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2), "{output}");
     Ok(())
 }
+
+#[test]
+fn a_drain_waits_for_no_operation_that_waits_for_its_broker() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, "events", &[1])?;
+    create_on(&mut cluster, "orders", &[1, 3])?;
+    run(&cluster, "reassign start events 0 --replicas 3 --paused")?;
+    cluster.kill9(3)?;
+    wait_for_output(&mut cluster, "cluster status", "1 under-replicated")?;
+
+    run(&cluster, "operation resume 1")?;
+    run(&cluster, "configuration create c -c num.partitions=2")?;
+    run(&cluster, "configuration apply c --no-wait")?;
+    run(&cluster, "broker drain 3 --no-wait")?;
+    wait_for_output(&mut cluster, "operation describe 3 -o json", r#""state": "done""#)?;
+    assert!(attempt(&cluster, 1, "operation describe 1")?.1.contains("broker 3 is down and has a drain"));
+    Ok(())
+}
+
+#[test]
+fn an_offline_partition_stops_no_rebalance() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, "a", &[3])?;
+    create_on(&mut cluster, "orders", &[1, 3])?;
+    cluster.kill9(3)?;
+    wait_for_output(&mut cluster, "cluster status", "1 offline")?;
+
+    run(&cluster, "broker remove 3 --yes")?;
+    run(&cluster, "rebalance apply --at-once 1 --no-wait")?;
+    wait_for_output(&mut cluster, "operation describe 1", "a-0; start their brokers")?;
+    assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2));
+    Ok(())
+}

@@ -7,8 +7,8 @@ use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::health::{lost_brokers, must_wait, offline_remainder};
-use super::{cancel_reassignments, leaders, throttle};
+use super::health::{lost_brokers, must_wait};
+use super::{cancel_reassignments, leaders, reason_to_yield, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
 use crate::partition_change::Election;
@@ -148,7 +148,8 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
             .replicas
             .iter()
             .any(|id| image.broker(*id).is_none() || (drained.contains(id) && !p.removing.contains(id)));
-        p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
+        let is_stuck = p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)));
+        is_stuck || (p.adding.contains(&broker) && drained.contains(&broker))
     });
 
     // Wait until the new replicas of the current batch are in sync.
@@ -156,12 +157,7 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         return;
     }
 
-    // The rest may stay offline for good, and must not block the drain of another broker. This one stays drained.
-    let mut queued = image.operations().iter().filter(|other| !other.state.is_finished() && !other.paused);
-    if !operation.paused
-        && queued.any(|other| other.id != operation.id)
-        && let Some(why) = offline_remainder(draft.image(), broker)
-    {
+    if let Some(why) = reason_to_yield(draft.image(), operation) {
         operation.state = OperationState::Failed;
         operation.reason = why;
         return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
@@ -180,6 +176,8 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         }
         Err(error) => {
             stop(draft, &operation.kind, cx.defaults);
+            // Later drains must not wait for a lost broker.
+            mark(draft, ReplicaLocation { broker, dir: None }, drained.contains(&broker));
             operation.state = OperationState::Failed;
             operation.reason = error.message;
         }

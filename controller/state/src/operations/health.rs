@@ -1,6 +1,6 @@
 //! Checks whether the cluster can tolerate a broker restart or a replica move.
 
-use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind, OperationState};
+use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind, OperationState, Placement};
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 
 use crate::Defaults;
@@ -47,7 +47,7 @@ pub(super) fn lost_brokers(image: &Image) -> Vec<NodeId> {
     queued.chain(drained).filter(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())).collect()
 }
 
-fn drained_broker(kind: &OperationKind) -> Option<NodeId> {
+pub(super) fn drained_broker(kind: &OperationKind) -> Option<NodeId> {
     let OperationKind::Drain { location, .. } = kind else { return None };
     if location.dir.is_none() { Some(location.broker) } else { None }
 }
@@ -69,31 +69,50 @@ pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) ->
     }
 
     let ignored = operation.kind.ignored_brokers(image);
-    let Some(broker) = drained_broker(&operation.kind) else { return health_problem(image, &ignored, defaults) };
+    if matches!(operation.kind, OperationKind::Apply { .. }) {
+        return health_problem(image, &ignored, defaults);
+    }
 
     // A replica that is catching up goes first. An offline partition copies nothing, so it delays no other.
-    let problem = problem_without(image, &ignored, &lost_brokers(image), PartitionImage::has_leader, defaults);
-    problem.or_else(|| offline_remainder(image, broker).filter(|_| operation.state == OperationState::Running))
+    let lost = if drained_broker(&operation.kind).is_some() { lost_brokers(image) } else { Vec::new() };
+    let problem = problem_without(image, &ignored, &lost, PartitionImage::has_leader, defaults);
+    problem.or_else(|| offline_remainder(image, operation))
 }
 
-/// Names the partitions of a broker if all of them are offline.
-pub(super) fn offline_remainder(image: &Image, broker: NodeId) -> Option<String> {
+/// Names the partitions that a running operation has yet to copy, if all of them are offline.
+pub(super) fn offline_remainder(image: &Image, operation: &Operation) -> Option<String> {
+    if operation.state != OperationState::Running {
+        return None;
+    }
+
     let mut names = Vec::new();
-    for (topic, index, partition) in indexed(image.topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
-        if partition.has_leader() {
-            return None;
+    let mut brokers = "their brokers".to_owned();
+    if let OperationKind::Rebalance { left, .. } = &operation.kind {
+        for placement in left.iter().filter(|placement| !placement.is_complete(image)) {
+            if !placement.is_in_progress(image) || has_leader(image, placement) {
+                return None;
+            }
+            names.push(format!("{}-{}", placement.topic, placement.partition));
         }
-        names.push(format!("{}-{index}", topic.name));
+    } else {
+        let broker = drained_broker(&operation.kind)?;
+        brokers = format!("broker {broker}");
+        for (topic, index, partition) in indexed(image.topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
+            if partition.has_leader() {
+                return None;
+            }
+            names.push(format!("{}-{index}", topic.name));
+        }
     }
 
     let count = names.len();
     names.truncate(NAMES_MAX);
-    (count > 0).then(|| {
-        format!(
-            "{count} partition(s) have no leader to copy from, such as {}; start broker {broker}, or delete their topics",
-            names.join(", ")
-        )
-    })
+    let what = format!("{count} partition(s) have no leader to copy from, such as {}", names.join(", "));
+    (count > 0).then(|| format!("{what}; start {brokers}, or delete their topics"))
+}
+
+pub(super) fn has_leader(image: &Image, placement: &Placement) -> bool {
+    image.partition(&placement.topic, placement.partition).is_some_and(|partition| partition.has_leader())
 }
 
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {

@@ -17,10 +17,12 @@ use millrace_metadata::features::require_configurations;
 use millrace_metadata::limits::{OPERATIONS_KEPT, OPERATIONS_OPEN_MAX};
 use millrace_metadata::named_config::{RevisionId, display_revision};
 use millrace_metadata::operation::{
-    AUTO_REBALANCE, Operation, OperationAction, OperationCommand, OperationKind, OperationState, StepState,
+    AUTO_REBALANCE, IgnoredBrokers, Operation, OperationAction, OperationCommand, OperationKind, OperationState,
+    StepState,
 };
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
+use self::health::{drained_broker, lost_brokers, offline_remainder};
 pub use self::health::{health_problem, unavailable_broker, wait_reason};
 pub(crate) use self::throttle::adopt_throttles;
 use crate::draft::indexed;
@@ -51,12 +53,16 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
 
 /// Whether an automatic rebalance is waiting while another operation is queued, such as the drain of a lost broker.
 fn blocks_an_operator(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
-    operation.is_automatic()
-        && image
-            .operations()
-            .iter()
-            .any(|other| other.id != operation.id && !other.state.is_finished() && !other.paused)
-        && wait_reason(image, operation, defaults).is_some()
+    operation.is_automatic() && has_successor(image, operation) && wait_reason(image, operation, defaults).is_some()
+}
+
+fn has_successor(image: &Image, operation: &Operation) -> bool {
+    image.operations().iter().any(|other| other.id != operation.id && !other.state.is_finished() && !other.paused)
+}
+
+/// Why the operation must fail: its remaining partitions may stay offline for good, and another operation is queued.
+fn reason_to_yield(image: &Image, operation: &Operation) -> Option<String> {
+    if !operation.paused && has_successor(image, operation) { offline_remainder(image, operation) } else { None }
 }
 
 /// The operation to advance, normally the first unfinished one. If a broker is permanently lost, other operations would
@@ -76,7 +82,18 @@ pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
     {
         return Some(Arc::clone(next));
     }
-    Some(Arc::clone(first))
+    Some(Arc::clone(urgent_drain(image, first).unwrap_or(first)))
+}
+
+/// The drain of a lost broker, if `first` needs all brokers and would wait for that one forever.
+fn urgent_drain<'a>(image: &'a Image, first: &Operation) -> Option<&'a Arc<Operation>> {
+    if first.kind.ignored_brokers(image) != IgnoredBrokers::None {
+        return None;
+    }
+
+    let lost = lost_brokers(image);
+    let mut queued = image.operations().iter().filter(|other| !other.state.is_finished() && !other.paused);
+    queued.find(|other| drained_broker(&other.kind).is_some_and(|broker| lost.contains(&broker)))
 }
 
 /// The rebalances that are neither finished nor paused.

@@ -9,8 +9,8 @@ use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, Placement, RebalanceLimits};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 
-use super::health::must_wait;
-use super::{cancel_reassignments, throttle};
+use super::health::{has_leader, lost_brokers, must_wait};
+use super::{cancel_reassignments, reason_to_yield, throttle};
 use crate::create_topics::validate_assignment;
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Defaults, Draft, election, reassignment};
@@ -48,7 +48,7 @@ pub(super) fn advance(
     pace: RebalanceLimits,
     cx: &mut Cx<'_>,
 ) {
-    if let Some(why) = missing_broker(draft.image(), plan) {
+    if let Some(why) = missing_broker(draft.image(), plan).or_else(|| reason_to_yield(draft.image(), operation)) {
         if operation.state == OperationState::Running {
             stop(draft, operation, cx.defaults);
         }
@@ -91,10 +91,15 @@ pub(super) fn advance(
     }
 }
 
-/// Returns the failure reason if the plan needs a broker that is no longer registered.
+/// Returns the failure reason if the plan needs a broker that is no longer registered, or lost and being drained.
 fn missing_broker(image: &Image, plan: &[Placement]) -> Option<String> {
+    let lost = lost_brokers(image);
     plan.iter().filter(|placement| !placement.is_complete(image)).find_map(|placement| {
         let Placement { topic, partition, replicas } = placement;
+        if let Some(broker) = replicas.iter().find(|broker| lost.contains(broker)) {
+            return Some(format!("{topic}-{partition} cannot move: broker {broker} is down and has a drain"));
+        }
+
         let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;
         Some(format!("{topic}-{partition} cannot move: broker {broker} is not registered any more"))
     })
@@ -108,8 +113,10 @@ fn start_moves(
     defaults: &Defaults,
 ) -> Result<bool, ApiError> {
     let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_complete(draft.image())).collect();
-    let (in_progress, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_in_progress(draft.image()));
-    let mut slots = usize::try_from(pace.concurrency).unwrap_or(1).saturating_sub(in_progress.len());
+    let (in_progress, waiting): (Vec<&Placement>, Vec<_>) =
+        left.into_iter().partition(|at| at.is_in_progress(draft.image()));
+    let copying = in_progress.iter().filter(|at| has_leader(draft.image(), at)).count();
+    let mut slots = usize::try_from(pace.concurrency).unwrap_or(1).saturating_sub(copying);
     for placement in &waiting {
         if slots == 0 {
             return Ok(true);
@@ -122,8 +129,8 @@ fn start_moves(
                 ApiError::new(error.code, format!("{topic}-{partition} cannot move: {}", error.message))
             })?;
         }
-        // Reordering the same replicas completes immediately.
-        slots -= usize::from(placement.is_in_progress(draft.image()));
+        // Reordering the same replicas completes immediately, and an offline partition copies nothing.
+        slots -= usize::from(placement.is_in_progress(draft.image()) && has_leader(draft.image(), placement));
     }
 
     Ok(plan.iter().any(|placement| !placement.is_complete(draft.image())))
