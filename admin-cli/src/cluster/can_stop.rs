@@ -71,12 +71,13 @@ impl Subcommand for CanStop {
         check_known(&client, &self.nodes).await?;
 
         let deadline = Instant::now() + Duration::from_secs(self.wait.into());
-        let mut decision = self.decide(&client).await?;
-        while !decision.safe_to_stop && Instant::now() < deadline {
+        let mut decision = self.decide(&client).await;
+        while !decision.as_ref().is_ok_and(|decision| decision.safe_to_stop) && Instant::now() < deadline {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            decision = self.decide(&client).await?;
+            decision = self.decide(&client).await;
         }
 
+        let decision = decision?;
         if !decision.safe_to_stop {
             cx.mark_unhealthy();
         }

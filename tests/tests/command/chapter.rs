@@ -14,8 +14,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Every command on these pages must be in a `SCRIPTED` section, `BROKER_COMMANDS` or `CONTROLLER_COMMANDS`.
 const PAGES: [&str; 3] = ["clusters.md", "operations.md", "monitoring.md"];
 /// Sections whose commands run as written, in this order, on one cluster.
-const SCRIPTED: [(&str, &str); 6] = [
+const SCRIPTED: [(&str, &str); 7] = [
     ("upgrading.md", "Feature levels"),
+    ("operations.md", "Stop and restart"),
     ("operations.md", "Maintenance mode"),
     ("operations.md", "Automatic rebalancing"),
     ("operations.md", "Support bundle"),

@@ -102,6 +102,7 @@ const NOUNS: [Noun; 14] = [
         given: &["cluster downgrade streams.version=0 --yes"],
         commands: &[
             "cluster status",
+            "cluster can-stop 0 --allow-unavoidable",
             "cluster describe",
             "cluster brokers",
             "cluster controllers",

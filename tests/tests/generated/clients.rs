@@ -34,6 +34,8 @@ pub fn create_topic(servers: &str, settings: &Path, topic: &str) -> Result<()> {
 /// Requests metadata with kcat, over TLS and with SCRAM.
 fn authenticate_with_kcat(servers: &str, ca: &Path, user: &str, password: &str) -> Result<()> {
     let mut kcat = require::command("kcat");
+    // Cargo adds the directory of its own librdkafka, which has no TLS.
+    kcat.env_remove("LD_LIBRARY_PATH");
     kcat.args(["-L", "-m", "30", "-b", servers, "-Xsecurity.protocol=SASL_SSL", "-Xsasl.mechanism=SCRAM-SHA-512"]);
     kcat.arg(format!("-Xssl.ca.location={}", ca.display()));
     kcat.arg(format!("-Xsasl.username={user}")).arg(format!("-Xsasl.password={password}"));

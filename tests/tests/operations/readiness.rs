@@ -69,6 +69,8 @@ fn an_emptied_controller_is_missing_until_it_votes() -> Result<()> {
     wait_for_output(&mut cluster, "cluster status", "101,102,103")?;
     run(&cluster, "cluster can-stop 101 --wait 60")?;
 
+    assert_eq!(attempt(&cluster, 1, "cluster can-stop 101 102 --allow-unavoidable")?.0, 6);
+
     cluster.stop(103)?;
     empty_disk(&mut cluster, 103)?;
     cluster.spawn(103)?;
@@ -92,9 +94,10 @@ fn fall_behind(cluster: &mut Cluster, id: i32, topic: &str) -> Result<()> {
 }
 
 #[test]
-fn a_broker_that_falls_behind_is_unready_unless_it_is_the_last() -> Result<()> {
+fn a_broker_that_falls_behind_is_unready_but_one_stays_ready() -> Result<()> {
     let plan = Plan::split(Peer::Millrace, 2, 1).set("broker.session.timeout.ms", "60000");
     let mut cluster = start(plan.set("replica.lag.time.max.ms", "3000"))?;
+    cluster.restart(2)?;
     create_on(&mut cluster, "first", &[1, 2])?;
     run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
     wait_ready(&mut cluster, 2)?;
@@ -175,4 +178,25 @@ fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
 
     cluster.spawn(101)?;
     wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
+}
+
+#[test]
+fn an_emptied_broker_is_unready_although_the_others_were_too() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 3, 1).set("readiness.rollout.delay.ms", "3600000"))?;
+    create_on(&mut cluster, TOPIC, &[2, 3])?;
+    write_backlog(&cluster, TOPIC)?;
+    run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
+    run(&cluster, &format!("config set topic {TOPIC} follower.replication.throttled.replicas=*"))?;
+    for id in [1, 2] {
+        readiness(&cluster, id)?;
+    }
+
+    cluster.stop(3)?;
+    empty_disk(&mut cluster, 3)?;
+    cluster.spawn(3)?;
+    cluster.wait("the replica to count", TIMEOUT, |cluster| {
+        let response = readiness(cluster, 3)?;
+        assert_ne!(response, "ready\n");
+        Ok(response.contains("not in sync").then_some(()))
+    })
 }

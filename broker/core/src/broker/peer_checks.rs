@@ -1,6 +1,6 @@
-//! Which nodes this broker reaches, and whether it is ready. Other brokers and administrators ask for both.
+//! Which nodes this broker reaches. Other brokers and administrators ask for that.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_client::CallError;
@@ -13,8 +13,6 @@ use crate::{Broker, peers};
 
 /// A peer that takes longer to accept a connection and respond is unreachable.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(2);
-/// A failed readiness check counts for this long, unless another check follows.
-const UNREADY_LIFETIME: Duration = Duration::from_secs(30);
 
 impl Broker {
     /// Connects to each node of the check.
@@ -28,8 +26,7 @@ impl Broker {
         let (reached, mut unreachable) = futures::join!(probes, self.controller.unreachable_controllers(&nodes));
         unreachable.extend(brokers.iter().zip(reached).filter(|(_, is_reached)| !is_reached).map(|(id, _)| *id));
 
-        let is_unready = self.peers.unready_at.lock().is_some_and(|at| at.elapsed() < UNREADY_LIFETIME);
-        PeerReport { broker: self.node_id, unreachable, is_unready }
+        PeerReport { broker: self.node_id, unreachable }
     }
 
     async fn reaches(&self, broker: NodeId) -> bool {
@@ -50,10 +47,5 @@ impl Broker {
         let request = DescribeClusterRequest::default().with_unknown_tagged_fields(PeerCheck { nodes }.tagged());
         let response = connection.send(&request).await.map_err(CallError::of_request)?;
         Ok(PeerReport::among(&response.unknown_tagged_fields))
-    }
-
-    /// Records the result of a readiness check for [`Broker::peer_report`].
-    pub fn record_readiness(&self, is_ready: bool) {
-        *self.peers.unready_at.lock() = (!is_ready).then(Instant::now);
     }
 }

@@ -12,7 +12,6 @@ use millrace_controller::{Controller, ControllerLink};
 use millrace_core::Broker;
 use millrace_core::broker::PEER_TIMEOUT;
 use millrace_metadata::{Image, NodeId};
-use millrace_wire::extensions::PeerReport;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -80,7 +79,11 @@ impl Rollout {
             others.extend(peers(broker));
             view.partitions = partitions(broker);
         }
-        if let Some(needed) = others.into_iter().find(|id| view.wait_reason(*id).is_some()) {
+
+        // This node counts too, because a peer that has already stopped is no risk any more.
+        view.absent.extend(controller.images().borrow().brokers_in_maintenance());
+        view.absent.remove(&self.node);
+        if let Some(needed) = others.into_iter().chain([self.node]).find(|id| view.wait_reason(*id).is_some()) {
             return Err(NotReady::NextNeeded(needed));
         }
 
@@ -134,8 +137,8 @@ impl BrokerRedundancy {
             self.is_checked.notified().await;
             let Some(broker) = self.broker.upgrade() else { return };
 
-            let reports = reports(&broker, &[broker.node_id], PEER_TIMEOUT * 2).await;
-            self.is_reached.send_replace(reports.iter().flatten().all(|report| report.unreachable.is_empty()));
+            let reports = join_all(peers(&broker).into_iter().map(|peer| fails_to_reach(&broker, peer))).await;
+            self.is_reached.send_replace(!reports.contains(&true));
         }
     }
 
@@ -146,33 +149,23 @@ impl BrokerRedundancy {
             let serving = serving();
 
             Box::pin(async move {
-                let broker = redundancy.broker.upgrade().ok_or_else(|| NotReady::Stopping.to_string())?;
-                let result = match serving.await {
-                    Ok(()) => redundancy.evaluate(&broker).await.map_err(|why| why.to_string()),
-                    failed => failed,
-                };
-
-                broker.record_readiness(result.is_ok());
-                result
+                serving.await?;
+                redundancy.evaluate().await.map_err(|why| why.to_string())
             })
         })
     }
 
-    /// The last serving broker stays ready, so that a Service or a load balancer keeps an address. The others are
-    /// unready then, so a disruption budget still allows no eviction.
-    async fn evaluate(&self, broker: &Broker) -> Result<(), NotReady> {
+    async fn evaluate(&self) -> Result<(), NotReady> {
+        let broker = self.broker.upgrade().ok_or(NotReady::Stopping)?;
         check_vote(&broker.controller)?;
-        let Err(why) = self.check_replicas(broker).await else { return Ok(()) };
+        let Err(why) = self.check_replicas(&broker).await else { return Ok(()) };
 
         // Health checks rely on this to report the damage of a single node.
         if matches!(why, NotReady::Damaged(_)) && self.rollout.delay.is_none() {
             return Err(why);
         }
 
-        // A broker that does not respond may be ready.
-        let reports = reports(broker, &[], CHECK_TIMEOUT).await;
-        let is_last = reports.iter().all(|report| report.as_ref().is_some_and(|report| report.is_unready));
-        if is_last { Ok(()) } else { Err(why) }
+        if exempt_broker(&broker.image()) == Some(broker.node_id) { Ok(()) } else { Err(why) }
     }
 
     async fn check_replicas(&self, broker: &Broker) -> Result<(), NotReady> {
@@ -191,6 +184,12 @@ impl BrokerRedundancy {
     }
 }
 
+/// One broker stays ready, so that a Service or a load balancer keeps an address: the first that registered, preferably
+/// in sync. A broker that has just restarted and is still copying is therefore never exempt.
+fn exempt_broker(image: &Image) -> Option<NodeId> {
+    image.live_brokers().min_by_key(|broker| (is_out_of_sync(image, broker.id), broker.epoch)).map(|broker| broker.id)
+}
+
 /// A partition without a leader cannot catch up, and a replica being added was never in sync.
 fn is_out_of_sync(image: &Image, node: NodeId) -> bool {
     image.topics_by_id().flat_map(|topic| &topic.partitions).any(|partition| {
@@ -203,8 +202,8 @@ fn peers(broker: &Broker) -> Vec<NodeId> {
     broker.image().live_brokers().map(|peer| peer.id).filter(|id| *id != broker.node_id).collect()
 }
 
-/// One for each other live broker. `None` if it does not respond within `limit`, or has no report.
-async fn reports(broker: &Broker, nodes: &[NodeId], limit: Duration) -> Vec<Option<PeerReport>> {
-    let requests = peers(broker).into_iter().map(|peer| timeout(limit, broker.ask_peer(peer, nodes.to_vec())));
-    join_all(requests).await.into_iter().map(|response| response.ok()?.ok()?).collect()
+/// False if the peer does not respond, or has no report. The ISR covers the connections to it.
+async fn fails_to_reach(broker: &Broker, peer: NodeId) -> bool {
+    let response = timeout(PEER_TIMEOUT * 2, broker.ask_peer(peer, vec![broker.node_id])).await;
+    matches!(response, Ok(Ok(Some(report))) if !report.unreachable.is_empty())
 }

@@ -116,8 +116,6 @@ structure! {
         broker: i32,
         /// The nodes of the [`PeerCheck`] that did not respond to it.
         unreachable: Vec<i32>,
-        /// Whether it has failed its latest readiness check.
-        is_unready: bool,
     }
 }
 

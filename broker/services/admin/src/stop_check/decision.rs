@@ -47,9 +47,9 @@ pub struct Risk {
 pub enum Cause {
     /// Another node is down or unreachable, or does not vote.
     MissingNode,
-    /// Another replica is outside the ISR.
+    /// Another replica is outside the ISR, or stops too.
     MissingReplica,
-    /// There are too few replicas or voters even in a healthy cluster, so waiting does not help.
+    /// There are too few replicas or voters to stop one even in a healthy cluster, so waiting does not help.
     NoRedundancy,
     /// The user lacks a permission.
     Unchecked,
@@ -117,7 +117,7 @@ impl ClusterView {
         }
 
         Some(Risk {
-            cause: if others.len() < majority { Cause::NoRedundancy } else { Cause::MissingNode },
+            cause: if all == majority { Cause::NoRedundancy } else { Cause::MissingNode },
             what: format!("the controller quorum would lose its majority: it needs {majority} of {all} voter(s)"),
         })
     }
@@ -141,7 +141,7 @@ impl Partition {
             None
         } else if in_sync >= needed {
             Some((Cause::MissingNode, effect))
-        } else if self.replicas.iter().filter(|id| !nodes.contains(id)).count() >= needed {
+        } else if self.replicas.len() > needed {
             Some((Cause::MissingReplica, effect))
         } else {
             Some((Cause::NoRedundancy, effect))

@@ -5,7 +5,7 @@ use millrace_metadata::features::{
     ONE_HISTORY, SAVED_THROTTLES, WRITE_ONCE,
 };
 
-use super::usage::Uses::{self, Compaction, Links, MinIsr, Replication, Setting};
+use super::usage::Uses::{self, Compaction, Links, MinIsr, Replication, Setting, Throttles};
 
 const AUTHORIZER: Uses = Setting("authorizer.class.name");
 const AWS: Uses = Setting("aws.listeners");
@@ -71,7 +71,7 @@ pub const PROTECTIONS: &[Protection] = &[
     Protection { level: CONFIRMED_POSITIONS, applies_to: &[REGISTRY], risk: "a restore issues schema ids again" },
     Protection {
         level: SAVED_THROTTLES,
-        applies_to: &[Setting("follower.replication.throttled.rate")],
+        applies_to: &[Throttles],
         risk: "a drain or a rebalance deletes your replication throttles",
     },
 ];

@@ -11,6 +11,11 @@ use crate::error::{Error, Exit};
 use crate::links::LinkReport;
 
 const TOPICS_PER_REQUEST: usize = 200;
+const THROTTLES: [&str; 3] = [
+    "follower.replication.throttled.rate",
+    "leader.replication.throttled.rate",
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Uses {
@@ -22,6 +27,7 @@ pub enum Uses {
     Links,
     /// A broker sets it, to a value other than `false` or none.
     Setting(&'static str),
+    Throttles,
 }
 
 #[derive(Default)]
@@ -79,6 +85,7 @@ impl Usage {
     pub fn has_all(&self, all: &[Uses]) -> bool {
         all.iter().all(|uses| match uses {
             Uses::Setting(key) => self.settings.contains(*key),
+            Uses::Throttles => THROTTLES.iter().any(|key| self.settings.contains(*key)),
             feature => self.features.contains(feature),
         })
     }
