@@ -80,7 +80,9 @@ impl Render for Drained {
         let id = self.operation.unwrap_or_default();
 
         match (self.state, count) {
-            (State::Planned, 0) => page.line(format_args!("{place} {broker} holds no replicas")),
+            (State::Planned, 0) => {
+                page.line(format_args!("{place} {broker} holds no replicas of the topics that you may describe"))
+            }
             (State::Planned, _) => page.table(&self.partitions),
             (State::Moving, _) => page.line(format_args!(
                 "operation {id} is moving {count} replica(s) away from {place} {broker}; check it \

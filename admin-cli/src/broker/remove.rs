@@ -91,7 +91,7 @@ impl Subcommand for Remove {
         }
 
         self.guard.confirm(&match held {
-            0 => format!("Broker {id} holds no replicas and will be unregistered."),
+            0 => format!("Broker {id} holds no replicas of the topics that you may describe and will be unregistered."),
             _ => format!(
                 "{held} partition(s) will permanently lose their replica on broker {id}. Run \
                      `millrace broker drain {id}` first to move them."

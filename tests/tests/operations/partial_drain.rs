@@ -18,8 +18,12 @@ fn an_offline_partition_stops_no_other() -> Result<()> {
 
     run(&cluster, "broker drain 4 --no-wait")?;
     run(&cluster, "broker drain 3 --no-wait")?;
-    wait_for_output(&mut cluster, "operation describe 2", "z-0; start broker 3, or delete their topics")?;
-    wait_for_output(&mut cluster, "operation describe 1", "a-0; start broker 4")?;
+    wait_for_output(
+        &mut cluster,
+        "operation describe 2",
+        "z-0; start the brokers that `millrace doctor` names, or delete",
+    )?;
+    wait_for_output(&mut cluster, "operation describe 1", "a-0; start the brokers")?;
     for topic in ["events", "orders"] {
         let isr = &cluster.connect(1)?.partitions(topic)?[0].isr;
         assert!(isr.contains(&1) && isr.contains(&2), "{topic}: {isr:?}");
@@ -74,7 +78,7 @@ fn an_offline_partition_stops_no_rebalance() -> Result<()> {
 
     run(&cluster, "broker remove 3 --yes")?;
     run(&cluster, "rebalance apply --at-once 1 --no-wait")?;
-    wait_for_output(&mut cluster, "operation describe 1", "a-0; start their brokers")?;
+    wait_for_output(&mut cluster, "operation describe 1", "a-0; start the brokers")?;
     assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2));
     Ok(())
 }

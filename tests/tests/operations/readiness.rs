@@ -198,5 +198,14 @@ fn an_emptied_broker_is_unready_although_the_others_were_too() -> Result<()> {
         let response = readiness(cluster, 3)?;
         assert_ne!(response, "ready\n");
         Ok(response.contains("not in sync").then_some(()))
-    })
+    })?;
+
+    // The copy stays incomplete when its source stops.
+    cluster.stop(2)?;
+    cluster.wait("no leader", TIMEOUT, |cluster| {
+        Ok((cluster.connect(3)?.partitions(TOPIC)?[0].leader < 0).then_some(()))
+    })?;
+    assert!(readiness(&cluster, 3)?.contains("not in sync"));
+    assert_eq!(attempt(&cluster, 3, "cluster can-stop 2 --allow-unavoidable")?.0, 6);
+    Ok(())
 }

@@ -11,7 +11,7 @@ use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
 use millrace_core::Broker;
 use millrace_core::broker::PEER_TIMEOUT;
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::{Image, NodeId, PartitionImage};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
@@ -119,6 +119,8 @@ pub struct BrokerRedundancy {
     /// Whether the other brokers have reached this one since its start.
     is_reached: watch::Sender<bool>,
     is_checked: Notify,
+    /// Whether the last check found a replica out of sync.
+    was_copying: AtomicBool,
 }
 
 impl BrokerRedundancy {
@@ -128,6 +130,7 @@ impl BrokerRedundancy {
             rollout: Rollout::new(&broker.config),
             is_reached: watch::Sender::new(false),
             is_checked: Notify::new(),
+            was_copying: AtomicBool::new(false),
         })
     }
 
@@ -170,7 +173,14 @@ impl BrokerRedundancy {
 
     async fn check_replicas(&self, broker: &Broker) -> Result<(), NotReady> {
         broker.storage.check().map_err(NotReady::Damaged)?;
-        if is_out_of_sync(&broker.image(), broker.node_id) {
+
+        // A copy does not become complete when its leader stops. After a stop of all brokers, however, the first ones
+        // are ready without a leader, because the last may be started only then.
+        let image = broker.image();
+        let was_copying = self.was_copying.load(Ordering::Relaxed);
+        let is_copying = outside_isr(&image, broker.node_id).any(|partition| was_copying || partition.has_leader());
+        self.was_copying.store(is_copying, Ordering::Relaxed);
+        if is_copying {
             return Err(NotReady::OutOfSync);
         }
 
@@ -185,16 +195,19 @@ impl BrokerRedundancy {
 }
 
 /// One broker stays ready, so that a Service or a load balancer keeps an address: the first that registered, preferably
-/// in sync. A broker that has just restarted and is still copying is therefore never exempt.
+/// in sync. A broker that has just restarted and is still copying is therefore exempt only if it is alone.
 fn exempt_broker(image: &Image) -> Option<NodeId> {
-    image.live_brokers().min_by_key(|broker| (is_out_of_sync(image, broker.id), broker.epoch)).map(|broker| broker.id)
+    image
+        .live_brokers()
+        .min_by_key(|broker| (outside_isr(image, broker.id).next().is_some(), broker.epoch))
+        .map(|broker| broker.id)
 }
 
-/// A partition without a leader cannot catch up, and a replica being added was never in sync.
-fn is_out_of_sync(image: &Image, node: NodeId) -> bool {
-    image.topics_by_id().flat_map(|topic| &topic.partitions).any(|partition| {
+/// A replica being added was never in sync, and a single one has nothing to copy.
+fn outside_isr(image: &Image, node: NodeId) -> impl Iterator<Item = &PartitionImage> {
+    image.topics_by_id().flat_map(|topic| &topic.partitions).filter(move |partition| {
         let is_assigned = partition.replicas.contains(&node) && !partition.adding.contains(&node);
-        is_assigned && partition.has_leader() && !partition.isr.contains(&node)
+        is_assigned && partition.replicas.len() > 1 && !partition.isr.contains(&node)
     })
 }
 

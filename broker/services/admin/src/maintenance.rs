@@ -20,13 +20,18 @@ pub enum Change {
 
 /// The brokers in maintenance mode. Empty on Apache Kafka, or if the user lacks DescribeConfigs on the cluster.
 pub async fn brokers(client: &Client) -> Result<BTreeSet<i32>, Error> {
+    Ok(described_brokers(client).await?.unwrap_or_default())
+}
+
+/// `None` if the user lacks DescribeConfigs on the cluster.
+pub(crate) async fn described_brokers(client: &Client) -> Result<Option<BTreeSet<i32>>, Error> {
     let cluster = ConfigResource::new(ResourceKind::Broker, "");
     match settings(client, &cluster, &[MAINTENANCE_BROKERS.to_owned()]).await {
         Ok(found) => {
             let values = found.iter().filter(|setting| setting.key == MAINTENANCE_BROKERS);
-            Ok(values.filter_map(|setting| setting.value.as_deref()).flat_map(broker_ids).collect())
+            Ok(Some(values.filter_map(|setting| setting.value.as_deref()).flat_map(broker_ids).collect()))
         }
-        Err(error) if error.exit() == Exit::NotPermitted => Ok(BTreeSet::new()),
+        Err(error) if error.exit() == Exit::NotPermitted => Ok(None),
         Err(error) => Err(error),
     }
 }

@@ -86,7 +86,6 @@ pub(super) fn offline_remainder(image: &Image, operation: &Operation) -> Option<
     }
 
     let mut names = Vec::new();
-    let mut brokers = "their brokers".to_owned();
     if let OperationKind::Rebalance { left, .. } = &operation.kind {
         for placement in left.iter().filter(|placement| !placement.is_complete(image)) {
             if !placement.is_in_progress(image) || has_leader(image, placement) {
@@ -96,7 +95,6 @@ pub(super) fn offline_remainder(image: &Image, operation: &Operation) -> Option<
         }
     } else {
         let broker = drained_broker(&operation.kind)?;
-        brokers = format!("broker {broker}");
         for (topic, index, partition) in indexed(image.topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
             if partition.has_leader() {
                 return None;
@@ -108,7 +106,7 @@ pub(super) fn offline_remainder(image: &Image, operation: &Operation) -> Option<
     let count = names.len();
     names.truncate(NAMES_MAX);
     let what = format!("{count} partition(s) have no leader to copy from, such as {}", names.join(", "));
-    (count > 0).then(|| format!("{what}; start {brokers}, or delete their topics"))
+    (count > 0).then(|| format!("{what}; start the brokers that `millrace doctor` names, or delete their topics"))
 }
 
 pub(super) fn has_leader(image: &Image, placement: &Placement) -> bool {

@@ -320,13 +320,14 @@ def evicted_worker():
         manager.millrace("connector", "create", "reader", "--cluster", "east", *(f"-c{it}" for it in settings))
         wait_for("the line", lambda: "appuser" in manager.admin("east", "consume", "users"))
 
-        assert [it["worker"] for it in manager.status("connector", "reader")["tasks"]] == [1]
-
         [worker] = pods_of(nodes, "connect-worker")
         worker.evict()
         wait_for("the deletion of the failed pod", lambda: not nodes.pod(worker.name))
         manager.millrace("connector", "pause", "reader")
-        assert manager.status("connector", "reader")["state"] == "PAUSED"
+        status = manager.status("connector", "reader")
+        assert status["state"] == "PAUSED"
+        # The connector, and its task.
+        assert [(it["state"], it["worker"]) for it in status["tasks"]] == [("PAUSED", 1)] * 2, status
 
 
 def old_jar():

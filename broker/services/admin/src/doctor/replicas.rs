@@ -81,7 +81,8 @@ fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
 
     let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
     findings.extend(brokers.fenced.iter().filter(|id| !holds(id)).map(|id| {
-        let what = format!("broker {id} is registered but down; it holds no replicas");
+        let what =
+            format!("broker {id} is registered but down; it holds no replicas of the topics that you may describe");
         Finding::new(Severity::Warning, what, "Start it, or unregister it if it is gone permanently.")
             .command(format!("millrace broker remove {id}"))
     }));

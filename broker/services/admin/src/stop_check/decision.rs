@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::text::{list, some};
 
 const OFFLINE: &str = "would be offline, because no other replica is in sync";
+const LEADERLESS: &str = "are offline, and this replica may be the only complete one";
 const BELOW_MIN_ISR: &str = "would fall below min.insync.replicas, and reject writes with acks=all";
 const UNCHECKED: &str = "were not checked against min.insync.replicas, which needs DescribeConfigs on the topic";
 
@@ -125,6 +126,11 @@ impl ClusterView {
 
 impl Partition {
     fn risk(&self, nodes: &[i32], missing: &BTreeSet<i32>) -> Option<(Cause, &'static str)> {
+        if self.isr.is_empty() && self.replicas.iter().any(|id| nodes.contains(id)) {
+            let cause = if self.replicas.len() > 1 { Cause::MissingReplica } else { Cause::NoRedundancy };
+            return Some((cause, LEADERLESS));
+        }
+
         let in_sync = self.isr.iter().filter(|id| !nodes.contains(id)).count();
         if in_sync == self.isr.len() {
             return None;

@@ -58,8 +58,14 @@ pub async fn check(client: &Client, nodes: &[i32], absent: &BTreeSet<i32>) -> Re
     }
 
     view.partitions = partitions(client, &metadata).await?;
-    view.absent.extend(maintenance::brokers(client).await?);
+    let in_maintenance = maintenance::described_brokers(client).await?;
+    view.absent.extend(in_maintenance.iter().flatten());
+
     let mut risks = view.risks(nodes);
+    if in_maintenance.is_none() {
+        let what = "maintenance mode was not checked, which needs DescribeConfigs on the cluster".to_owned();
+        risks.push(Risk { cause: Cause::Unchecked, what });
+    }
     if !hidden.is_empty() {
         let what = format!("{} topic(s) were not checked, which needs Describe on them", hidden.len());
         risks.push(Risk { cause: Cause::Unchecked, what });
