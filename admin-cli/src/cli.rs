@@ -128,7 +128,7 @@ mod tests {
 
     /// Read-only subcommands.
     const READ_ONLY: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
-                        doctor api-versions completion reference verify dump logs export frames support-bundle check";
+                        doctor api-versions completion reference verify dump logs export frames support-bundle check can-stop";
 
     #[test]
     fn every_change_has_a_dry_run() {

@@ -5,8 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use millrace_client::CallError;
 use millrace_metadata::NodeId;
-use millrace_wire::extensions::{PeerCheck, PeerReport, Tagged};
-use millrace_wire::messages::DescribeClusterRequest;
+use millrace_wire::extensions::{PeerCheck, PeerReport};
 use tokio::time::timeout;
 
 use crate::{Broker, peers};
@@ -42,10 +41,6 @@ impl Broker {
     pub async fn ask_peer(&self, broker: NodeId, nodes: Vec<NodeId>) -> Result<Option<PeerReport>, CallError> {
         let client_id = format!("broker-{}-peer-check", self.node_id);
         let opening = peers::open(&self.image(), broker, client_id, &self.config.current(), &self.security.tls);
-        let connection = opening.await?;
-
-        let request = DescribeClusterRequest::default().with_unknown_tagged_fields(PeerCheck { nodes }.tagged());
-        let response = connection.send(&request).await.map_err(CallError::of_request)?;
-        Ok(PeerReport::among(&response.unknown_tagged_fields))
+        opening.await?.check_peers(&PeerCheck { nodes }).await.map_err(CallError::of_request)
     }
 }

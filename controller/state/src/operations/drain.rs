@@ -235,8 +235,8 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
         }
     }
 
-    // The drain fails only after all other partitions have moved.
-    if let Some(why) = unplaced.filter(|_| moves.is_empty()) {
+    // The drain of a lost broker fails only after all other partitions have their replica again.
+    if let Some(why) = unplaced.filter(|_| moves.is_empty() || !lost.contains(&broker)) {
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, why));
     }
 

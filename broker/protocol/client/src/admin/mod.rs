@@ -7,6 +7,7 @@ pub mod groups;
 pub mod lag;
 pub mod log_dirs;
 pub mod offsets;
+mod peer_check;
 pub mod quotas;
 pub mod scram;
 pub mod share_groups;

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use millrace_client::{Broker, Client, name_of};
-use millrace_wire::extensions::{PeerCheck, PeerReport, Tagged};
-use millrace_wire::messages::{DescribeClusterRequest, MetadataResponse};
+use millrace_wire::extensions::PeerCheck;
+use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 
 use crate::deadline::Deadline;
@@ -114,9 +114,10 @@ async fn view_of_nodes(client: &Client, absent: &BTreeSet<i32>) -> Result<Cluste
 }
 
 async fn unreachable_from(client: &Client, broker: &Broker, check: &PeerCheck) -> Result<Vec<i32>, Error> {
-    let request = DescribeClusterRequest::default().with_unknown_tagged_fields(check.tagged());
-    let response = Deadline::after(REPORT_TIMEOUT).run(client.broker(broker).send(&request)).await?;
-    Ok(PeerReport::among(&response.unknown_tagged_fields).map(|report| report.unreachable).unwrap_or_default())
+    let deadline = Deadline::after(REPORT_TIMEOUT);
+    let connection = deadline.run(client.broker(broker).connection()).await?;
+    let report = deadline.run(connection.check_peers(check)).await?;
+    Ok(report.map(|report| report.unreachable).unwrap_or_default())
 }
 
 /// Includes the topics that the user may not describe. Empty without Describe on the cluster, which [`view_of_voters`]
