@@ -33,7 +33,9 @@ fn an_offline_partition_stops_no_other() -> Result<()> {
     cluster.start_node(3)?;
     wait_for_output(&mut cluster, "operation describe 2 -o json", r#""state": "done""#)?;
     assert_ne!(cluster.leader("z", 0)?, 3);
-    Ok(())
+
+    run(&cluster, "topic delete a --yes")?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
 }
 
 #[test]

@@ -147,12 +147,19 @@ fn waits_for(image: &Image, operation: &Operation) -> Option<String> {
     if operation.state.is_finished() || operation.paused {
         return None;
     }
+
+    // A later operation may have passed this one.
+    let own = wait_reason(image, operation, &Defaults::default());
+    if own.is_some() && operation.started_ms > 0 {
+        return own;
+    }
+
     match current_operation(image) {
         Some(first) if first.id != operation.id && first.paused => {
             Some(format!("operation {} comes first, and is paused: resume or cancel it", first.id))
         }
         Some(first) if first.id != operation.id => Some(format!("operation {} comes first", first.id)),
-        _ => wait_reason(image, operation, &Defaults::default()),
+        _ => own,
     }
 }
 

@@ -8,7 +8,7 @@ use millrace_metadata::operation::{Operation, OperationKind, OperationState, Rep
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 use super::health::{lost_brokers, must_wait};
-use super::{cancel_reassignments, leaders, reason_to_yield, throttle};
+use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
 use crate::partition_change::Election;
@@ -155,12 +155,6 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     // Wait until the new replicas of the current batch are in sync.
     if indexed(draft.image().topics()).any(|(_, _, p)| p.removing.contains(&broker) && p.has_leader()) {
         return;
-    }
-
-    if let Some(why) = reason_to_yield(draft.image(), operation) {
-        operation.state = OperationState::Failed;
-        operation.reason = why;
-        return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
     }
 
     if must_wait(draft.image(), operation, cx.defaults) {

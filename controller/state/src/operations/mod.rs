@@ -57,10 +57,10 @@ fn blocks_an_operator(image: &Image, operation: &Operation, defaults: &Defaults)
 }
 
 fn has_successor(image: &Image, operation: &Operation) -> bool {
-    image.operations().iter().any(|other| other.id != operation.id && !other.state.is_finished() && !other.paused)
+    image.operations().iter().any(|other| other.id > operation.id && !other.state.is_finished() && !other.paused)
 }
 
-/// Why the operation must fail: its remaining partitions may stay offline for good, and another operation is queued.
+/// Why a rebalance must fail: its remaining partitions are offline, and the next operation would outdate its plan.
 fn reason_to_yield(image: &Image, operation: &Operation) -> Option<String> {
     if !operation.paused && has_successor(image, operation) { offline_remainder(image, operation) } else { None }
 }
@@ -69,7 +69,8 @@ fn reason_to_yield(image: &Image, operation: &Operation) -> Option<String> {
 /// wait forever for its replicas, so a rebalance that moves them goes first. Only the rollback of a broker in
 /// mid-change takes priority over that.
 pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
-    let first = image.operations().open()?;
+    let mut open = image.operations().iter().filter(|operation| !operation.state.is_finished());
+    let first = open.find(|operation| !is_idle_drain(image, operation)).or(image.operations().open())?;
     let rolling_back = matches!(first.state, OperationState::Cancelling | OperationState::Failing);
     if rolling_back && first.steps.iter().any(|step| step.state == StepState::Changing) {
         return Some(Arc::clone(first));
@@ -83,6 +84,12 @@ pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
         return Some(Arc::clone(next));
     }
     Some(Arc::clone(urgent_drain(image, first).unwrap_or(first)))
+}
+
+/// It has only offline partitions left, which may stay so for good, and holds no throttle. Later operations pass it.
+fn is_idle_drain(image: &Image, operation: &Operation) -> bool {
+    matches!(&operation.kind, OperationKind::Drain { throttled_topics, .. } if throttled_topics.is_empty())
+        && offline_remainder(image, operation).is_some()
 }
 
 /// The drain of a lost broker, if `first` needs all brokers and would wait for that one forever.
