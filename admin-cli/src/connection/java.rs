@@ -62,3 +62,11 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
 fn escape_jaas(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn no_character_ends_a_jaas_value() {
+        assert_eq!(super::escape_jaas("a\r\n\"\\"), r#"a\r\n\"\\"#);
+    }
+}

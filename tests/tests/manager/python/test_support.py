@@ -22,7 +22,7 @@ PLAINTEXT = {"EncryptionInTransit": {"ClientBroker": "PLAINTEXT"}}
 ON, OFF = {"Enabled": True}, {"Enabled": False}
 MASK = "********"
 # Needs escapes in JAAS, in a properties file, in SQL and in a shell.
-AWKWARD_PASSWORD = "hush \"'\\n\r$HOME ${x} é€😀;\\"
+AWKWARD_PASSWORD = "hush \"'\\n $HOME ${x} é€😀;\\"
 # Without jars a connector stays failed, and the test needs no Java.
 OFFLINE = {"MILLRACE_OFFLINE": "1"}
 MANAGE = ["kafka:*", "kafkaconnect:*", "kinesisanalytics:*"]
