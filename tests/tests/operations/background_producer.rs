@@ -98,6 +98,14 @@ impl BackgroundProducer {
         cluster.wait("acknowledged records", super::TIMEOUT, |_| Ok((self.acknowledged() >= target).then_some(())))
     }
 
+    /// As [`BackgroundProducer::check`], and no write may have failed, not even in the final flush.
+    pub fn check_without_errors(self, cluster: &Cluster, topic: &str) -> anyhow::Result<()> {
+        let errors = self.acks.1.clone();
+        self.check(cluster, topic)?;
+        assert_eq!(*errors.lock().unwrap_or_else(|e| e.into_inner()), [""; 0]);
+        Ok(())
+    }
+
     /// Stops the producer and checks that each acknowledged number is in the topic exactly once. Returns their count.
     pub fn check(self, cluster: &Cluster, topic: &str) -> anyhow::Result<usize> {
         self.stop.store(true, Ordering::Relaxed);

@@ -49,8 +49,7 @@ pub fn roll(plan: Plan, change: fn(&mut Cluster, i32) -> Result<()>) -> Result<(
     }
 
     producer.wait_for_acks(&mut cluster, 100)?;
-    assert_eq!(producer.errors(), [""; 0]);
-    producer.check(&cluster, TOPIC).map(drop)
+    producer.check_without_errors(&cluster, TOPIC)
 }
 
 #[test]
@@ -187,9 +186,12 @@ fn an_emptied_broker_is_unready_although_the_others_were_too() -> Result<()> {
     write_backlog(&cluster, TOPIC)?;
     run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
     run(&cluster, &format!("config set topic {TOPIC} follower.replication.throttled.replicas=*"))?;
-    for id in [1, 2] {
-        readiness(&cluster, id)?;
-    }
+
+    // One of them may be exempt.
+    cluster.wait("the delay to apply", TIMEOUT, |cluster| {
+        let responses = [readiness(cluster, 1)?, readiness(cluster, 2)?];
+        Ok(responses.iter().any(|it| it.contains("readiness.rollout.delay.ms has not passed")).then_some(()))
+    })?;
 
     cluster.stop(3)?;
     empty_disk(&mut cluster, 3)?;
