@@ -76,7 +76,8 @@
 {{- fail "tls.newCa replaces the certificate that an earlier installation has generated; there is none, so leave it empty" -}}
 {{- end -}}
 
-{{- if not .Values.tls.secret -}}
+{{- /* Other releases need no right to list pods. */ -}}
+{{- if and (not .Values.tls.secret) (or $stage (lookup "v1" "Secret" .Release.Namespace (printf "%s-tls-2" $name))) -}}
 {{- range $pod := (lookup "v1" "Pod" .Release.Namespace "").items -}}
 {{- if regexMatch (printf "^%s-(brokers|controllers)-[0-9]+$" $name) $pod.metadata.name -}}
 {{- $current := dig "metadata" "annotations" "millrace/new-ca" "" $pod -}}
