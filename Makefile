@@ -19,7 +19,7 @@ E2E := $(ON_RELEASE) $(NEXTEST) --test e2e --profile soak --no-capture
 
 .NOTPARALLEL:
 .PHONY: build-deps deps binaries quick-binaries test-binaries build run cluster cluster-failover cluster-stop docker \
-  docker-test deb dist t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
+  docker-test docs deb dist t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
 
 .DEFAULT_GOAL := deps
 
@@ -73,6 +73,11 @@ cluster-stop:
 docker: binaries
 	@bash docker/build.sh
 
+# The manual's site, in target/docs.
+docs:
+	@bash tools/docs.sh target/docs
+	@echo "Open $(CURDIR)/target/docs/index.html"
+
 # The Debian package, in target/debian.
 deb: binaries
 	@bash docker/debian/build.sh
@@ -109,7 +114,7 @@ docker-test: deps binaries
 fix: test-binaries
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
-	MILLRACE_UPDATE_README=1 $(NEXTEST) -E 'test(/^(readme|clients)::/)'
+	MILLRACE_UPDATE_README=1 UPDATE_EXPECT=1 $(NEXTEST) -E 'test(/^(readme|clients|reference|metrics::reference)::/)'
 
 # BENCH='--rows stream,latency --repeats 1' selects a part.
 bench: deps build

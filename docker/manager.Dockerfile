@@ -1,4 +1,4 @@
-# The image of the manager, Kafka Connect and Flink on Kubernetes: docs/kubernetes.md. It takes `millrace` from the
+# The image of the manager, Kafka Connect and Flink on Kubernetes: docs/kubernetes-manager.md. It takes `millrace` from the
 # broker's image, and Maven downloads the jars:
 #   docker build -t millrace-manager - < docker/manager.Dockerfile
 

@@ -32,6 +32,7 @@ from_archive() {
   tar -xf artifacts/*-linux.tar.gz -C usr --strip-components 1
   usr/bin/millrace-controller --version
   cmp usr/share/doc/millrace/LICENSE "$repository/LICENSE"
+  python3 "$repository/tests/site_links.py" usr/share/doc/millrace/html
 }
 
 # tests/docker/package.sh runs the maintainer scripts and the units.
@@ -39,6 +40,7 @@ from_deb() {
   get_artifacts deb
   dpkg-deb --extract artifacts/*.deb .
   dpkg-deb --info artifacts/*.deb conffiles | grep -x /etc/millrace/server.properties
+  python3 "$repository/tests/site_links.py" usr/share/doc/millrace/html
 }
 
 from_cargo() {

@@ -31,7 +31,7 @@ build_archive() {
   local prefix=$work/$name
   strip_programs "$binaries" "$prefix/bin" millrace-broker millrace-controller millrace
   install_documentation "$prefix" site-functions
-  install -m 644 -t "$prefix/share/doc/millrace" LICENSE CHANGELOG.md SECURITY.md "$work"/notices/*
+  install -m 644 -t "$prefix/share/doc/millrace" LICENSE "$work"/notices/*
   tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime="@$(source_date)" \
     -I "gzip${MILLRACE_FAST_PACKAGING:+ -1}" -cf "$output/$name.tar.gz" "$name"
 }

@@ -22,8 +22,10 @@ strip_programs() {
 # install_documentation PREFIX ZSH_DIRECTORY: fills PREFIX/share, with the help of PREFIX/bin/millrace.
 install_documentation() {
   local millrace=$1/bin/millrace share=$1/share
-  install -Dm 644 -t "$share/doc/millrace" README.md
-  install -Dm 644 -t "$share/doc/millrace/docs" docs/*.md
+  install -Dm 644 -t "$share/doc/millrace" README.md CHANGELOG.md SECURITY.md
+  cp -r --no-preserve=mode docs "$share/doc/millrace"
+  bash tools/docs.sh "$share/doc/millrace/html"
+  chmod -R u=rwX,go=rX "$share/doc"
 
   mkdir -p "$share"/{man/man1,bash-completion/completions,"zsh/$2",fish/vendor_completions.d}
   "$millrace" reference --man "$share/man/man1" > /dev/null

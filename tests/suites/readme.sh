@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the examples of the README, docs/kafka-compatibility.md, docs/security.md and docs/securing.md.
+# Runs the examples of the README, the Kafka tutorial, docs/kafka-compatibility.md and the security pages.
 set -uo pipefail
 . "$(dirname "$0")/lib.sh"
 python_ready || exit 1
@@ -28,6 +28,6 @@ chmod +x "$BIN/millrace-broker"
 ln -s "$(dirname "$(realpath "$MILLRACE_BROKER")")/millrace" "$BIN/millrace"
 export PATH=$BIN:$PATH CLASSPATH=$MSK_LIBS/*
 MILLRACE_BOOTSTRAP_SERVER=$BROKERS "$PYTHON" "$HERE/python/readme.py" "$HERE/../.." 2>>"${RAW_LOG:-/dev/null}"
-"$PYTHON" "$HERE/python/chapters.py" "$HERE/../../docs/security.md" 2>>"${RAW_LOG:-/dev/null}"
+"$PYTHON" "$HERE/python/chapters.py" "$HERE/../../docs" 2>>"${RAW_LOG:-/dev/null}"
 "$PYTHON" "$HERE/python/securing.py" 2>>"${RAW_LOG:-/dev/null}"
 exit 0

@@ -42,6 +42,7 @@ mod old_producers;
 mod operations;
 mod protocol;
 mod quotas;
+mod reference;
 mod replication;
 mod sasl;
 mod schema_registry;

@@ -173,7 +173,7 @@ fn each_direction_has_a_rule() {
 fn the_page_lists_every_crate_in_order() {
     let folders = Vec::from_iter(CRATES.iter().map(|(folder, _)| *folder));
     let page = read("docs/architecture.md");
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| [`")?.split('`').next());
+    let rows = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     assert_eq!(Vec::from_iter(rows), folders);
 
     let workspace = read("Cargo.toml");

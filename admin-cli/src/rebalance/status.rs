@@ -70,7 +70,7 @@ impl Subcommand for Status {
     }
 }
 
-/// Cancel moves in progress, keep the original replicas, and remove replication throttles.
+/// Cancel moves in progress, keep the original replicas, and remove the moves' throttles.
 ///
 /// Drains continue with their throttles. Use `millrace operation cancel` to stop them.
 #[derive(Debug, Args)]

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod readme;
+mod reference;
 mod replication;
 mod rights;
 mod roles;

@@ -1,4 +1,4 @@
-# docs/kubernetes.md is the manual.
+# docs/kubernetes-manager.md is the manual.
 
 # Of new and upgraded clusters. A tag defaults to the chart's appVersion.
 brokerImage: {repository: millrace, tag: ""}

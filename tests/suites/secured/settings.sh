@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A broker with a listener for each way to connect, as docs/security.md describes it.
+# A broker with a listener for each way to connect, as docs/authentication.md describes it.
 # Prints its settings, and leaves in DIR what clients need: certificates, admin.properties, and cases.tsv, which names every
 # log-in. Takes free PORTS, and the addresses of the listener that is OPEN to everybody and of the CONTROLLER's.
 set -euo pipefail

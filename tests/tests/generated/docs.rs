@@ -37,7 +37,8 @@ fn verify_page(page: &str, keystores: &[&str], host: &str) -> Result<()> {
 
 #[test]
 fn tls_libraries_accept_the_security_examples() -> Result<()> {
-    verify_page("security.md", &["node1.pem", "broker.pem"], "localhost")
+    verify_page("kafka-tutorial.md", &["node1.pem"], "localhost")?;
+    verify_page("tls.md", &["broker.pem"], "localhost")
 }
 
 #[test]

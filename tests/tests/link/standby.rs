@@ -1,4 +1,4 @@
-//! The commands of `docs/links.md` for a return to the first cluster, and for restoring its standby.
+//! The commands of `docs/disaster-recovery.md` for a return to the first cluster, and for restoring its standby.
 
 use millrace_tests::harness::repo_root;
 
@@ -7,8 +7,8 @@ use super::*;
 
 /// Runs and confirms the commands of one block of that section.
 fn run_block(pair: &Pair, index: usize) -> Result<()> {
-    let page = std::fs::read_to_string(repo_root().join("docs/links.md"))?;
-    let (_, section) = page.split_once("### Return, and restore the standby").context("no section")?;
+    let page = std::fs::read_to_string(repo_root().join("docs/disaster-recovery.md"))?;
+    let (_, section) = page.split_once("## Return, and restore the standby").context("no section")?;
     let block = section.split("```sh\n").nth(index + 1).context("no block")?;
 
     for line in block.lines().take_while(|line| *line != "```") {

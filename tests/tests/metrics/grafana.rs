@@ -66,7 +66,7 @@ fn the_dashboard_is_provisioned_with_its_data_source() {
 
 #[test]
 fn a_panel_without_data_says_why() {
-    let reference = fs::read_to_string(repo_root().join("broker/server/metrics.md")).unwrap();
+    let reference = fs::read_to_string(repo_root().join("docs/reference/metrics.md")).unwrap();
     // The level of the first series in a query, unless it is the default.
     let level = |target: &Value| {
         let expression = target["expr"].as_str().unwrap();

@@ -1,4 +1,4 @@
-//! `broker/server/metrics.md` lists every series with its level and meaning, and there are no others. With
+//! `docs/reference/metrics.md` lists every series with its level and meaning, and there are no others. With
 //! `MILLRACE_UPDATE_README` set, levels and meanings are written instead of compared.
 
 use std::collections::BTreeMap;
@@ -136,7 +136,7 @@ fn cells(line: &str) -> Option<[&str; 4]> {
 
 #[test]
 fn the_reference_lists_every_series() {
-    let path = repo_root().join("broker/server/metrics.md");
+    let path = repo_root().join("docs/reference/metrics.md");
     let text = std::fs::read_to_string(&path).unwrap();
     let mut found = found();
     if std::env::var_os("MILLRACE_UPDATE_README").is_some() {

@@ -1,4 +1,4 @@
-//! Prometheus metrics, one file per subject. `broker/server/metrics.md` lists every series.
+//! Prometheus metrics, one file per subject. `docs/reference/metrics.md` lists every series.
 //!
 //! Components count in atomics. A scrape reads those and queries the components for the rest; no request waits for it.
 

@@ -70,7 +70,7 @@ pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -
 
     let offline = |(id, partitions): (DirId, Vec<String>)| {
         let what = format!(
-            "the directory with the only replica of {} is missing. Mount it and list it in log.dirs, or restore a backup. To continue without those records, start once with accept.lost.log.dirs={id}; see docs/recovery.md",
+            "the directory with the only replica of {} is missing. Mount it and list it in log.dirs, or restore a backup. To continue without those records, start once with accept.lost.log.dirs={id}; see docs/disks.md",
             abbreviate(&partitions)
         );
         DirSetup::missing(id, what)

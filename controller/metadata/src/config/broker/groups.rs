@@ -170,7 +170,7 @@ pub static TABLE: &[ConfigDef] = &[
     shared("offsets.topic.num.partitions", Int, "50", Check::AtLeast(1),
         "Number of partitions of the offsets topic. Cannot change once the topic exists.").high(),
     shared("offsets.topic.replication.factor", Short, "3", Check::AtLeast(1),
-        "Replication factor of the offsets topic. If unset, it is capped at the number of brokers.").high(),
+        "Replication factor of the offsets topic. If unset, a single node caps it at the number of brokers.").high(),
     shared("offsets.topic.segment.bytes", Int, "104857600", Check::AtLeast(1),
         "Segment size of the offsets topic.").high(),
     shared("share.coordinator.append.linger.ms", Int, "-1", Check::AtLeast(-1),

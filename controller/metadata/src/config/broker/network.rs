@@ -7,7 +7,7 @@ use crate::config::def::{Check, ConfigDef};
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
     def("advertised.listeners", List, "", Check::Distinct(false),
-        "Addresses that brokers advertise to clients, one per listener. If unset, each client gets the address that it connected to.").null().high(),
+        "Addresses that brokers advertise to clients, one per listener. If unset, a cluster advertises its listeners, and a single node the address that each client connected to.").null().high(),
     shared("connection.failed.authentication.delay.ms", Int, "100", Check::AtLeast(0),
         "Delay before a connection that failed to authenticate is closed.").low(),
     shared("connections.max.idle.ms", Long, "600000", Check::Any,
