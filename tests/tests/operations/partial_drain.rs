@@ -4,7 +4,7 @@ use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 
-use super::{attempt, create_on, run, wait_for_output};
+use super::{attempt, create_on, run, wait_for_output, write_backlog};
 
 #[test]
 fn an_offline_partition_stops_no_other() -> Result<()> {
@@ -81,6 +81,25 @@ fn an_offline_partition_stops_no_rebalance() -> Result<()> {
     run(&cluster, "broker remove 3 --yes")?;
     run(&cluster, "rebalance apply --at-once 1 --no-wait")?;
     wait_for_output(&mut cluster, "operation describe 1", "a-0; start the brokers")?;
+    assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2));
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_cannot_catch_up_stops_no_drain() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, "slow", &[1, 2])?;
+    create_on(&mut cluster, "orders", &[1, 3])?;
+    run(&cluster, "config set topic slow follower.replication.throttled.replicas=* min.insync.replicas=1")?;
+    run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
+    cluster.stop(2)?;
+    write_backlog(&cluster, "slow")?;
+    cluster.start_node(2)?;
+    cluster.kill9(3)?;
+    wait_for_output(&mut cluster, "cluster status", "2 under-replicated")?;
+
+    run(&cluster, "broker drain 3 --no-wait")?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#)?;
     assert!(cluster.connect(1)?.partitions("orders")?[0].isr.contains(&2));
     Ok(())
 }

@@ -144,17 +144,16 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
     let drained = lost_brokers(&image);
     cancel_reassignments(draft, cx.defaults, |_, _, p| {
-        let lost = p
-            .replicas
-            .iter()
-            .any(|id| image.broker(*id).is_none() || (drained.contains(id) && !p.removing.contains(id)));
+        let lost = p.replicas.iter().any(|id| is_gone(&image, &drained, *id) && !p.removing.contains(id));
         let is_stuck = p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)));
-        is_stuck || (p.adding.contains(&broker) && drained.contains(&broker))
+        is_stuck || (awaits(p, broker) && drained.contains(&broker))
     });
 
     // Wait until the new replicas of the current batch are in sync.
-    if indexed(draft.image().topics()).any(|(_, _, p)| p.removing.contains(&broker) && p.has_leader()) {
-        return;
+    let copying = indexed(draft.image().topics()).filter(|(_, _, p)| p.removing.contains(&broker) && p.has_leader());
+    let topics: BTreeSet<String> = copying.map(|(topic, _, _)| topic.name.to_string()).collect();
+    if !topics.is_empty() {
+        return keep_throttled(draft, operation, topics, cx.defaults);
     }
 
     if must_wait(draft.image(), operation, cx.defaults) {
@@ -178,10 +177,31 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     }
 }
 
+/// Whether a broker is unregistered or `lost`. Any drain replaces its replicas too.
+fn is_gone(image: &Image, lost: &[NodeId], broker: NodeId) -> bool {
+    lost.contains(&broker) || image.broker(broker).is_none()
+}
+
+/// A reassignment awaits its new replicas. If it lowers the replication factor, it also awaits those that stay.
+fn awaits(partition: &PartitionImage, broker: NodeId) -> bool {
+    let stays = partition.replicas.contains(&broker) && !partition.removing.contains(&broker);
+    partition.adding.contains(&broker) || (stays && partition.removing.len() > partition.adding.len())
+}
+
 /// Whether all of the broker's directories are full.
 fn is_full(draft: &Draft, broker: NodeId) -> bool {
     let dirs = draft.image().broker(broker).map_or(&[][..], |broker| &broker.dirs);
     !dirs.is_empty() && dirs.iter().all(|dir| draft.is_full(dir))
+}
+
+/// The throttle of a running batch is gone if its partitions were offline, or if another operation passed the drain.
+fn keep_throttled(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
+    let OperationKind::Drain { bytes_per_second: rate @ 1.., throttled_topics, .. } = &operation.kind else { return };
+    if topics.iter().all(|topic| throttled_topics.contains(topic)) {
+        throttle::resume_rates(draft, *rate, true, defaults);
+    } else {
+        throttle_topics(draft, operation, topics, defaults);
+    }
 }
 
 /// Throttles exactly these topics.
@@ -212,7 +232,7 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
             continue;
         }
         let mut target = p.clone();
-        for leaving in p.replicas.iter().filter(|id| **id == broker || lost.contains(id)) {
+        for leaving in p.replicas.iter().filter(|id| **id == broker || is_gone(draft.image(), &lost, **id)) {
             let Some(replicas) = loads.replace(&target, *leaving, cx.rng) else {
                 unplaced.get_or_insert_with(|| {
                     format!("{}-{partition} finds no other broker with room for it", topic.name)

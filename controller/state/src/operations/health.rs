@@ -12,24 +12,12 @@ const NAMES_MAX: usize = 10;
 /// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
 /// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
 pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaults) -> Option<String> {
-    problem_without(image, ignored, &[], |_| true, defaults)
-}
-
-/// As [`health_problem`]. The `lost` brokers are exempt too, and only the partitions that `counts` selects matter.
-fn problem_without(
-    image: &Image,
-    ignored: &IgnoredBrokers,
-    lost: &[NodeId],
-    counts: impl Fn(&PartitionImage) -> bool,
-    defaults: &Defaults,
-) -> Option<String> {
-    let is_ignored = |id: &NodeId| ignored.contains(*id) || lost.contains(id);
-    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !is_ignored(&broker.id)) {
-        let id = broker.id;
-        return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
+    let is_ignored = |id: &NodeId| ignored.contains(*id);
+    if let Some(why) = inactive_broker(image, is_ignored) {
+        return Some(why);
     }
 
-    indexed(image.topics()).filter(|(_, _, partition)| counts(partition)).find_map(|(topic, index, partition)| {
+    indexed(image.topics()).find_map(|(topic, index, partition)| {
         if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
             return None;
         }
@@ -38,8 +26,12 @@ fn problem_without(
     })
 }
 
-/// The inactive brokers that are drained or have an unfinished drain. A move completes only when all its replicas are in
-/// sync, so any drain replaces these brokers too.
+fn inactive_broker(image: &Image, is_ignored: impl Fn(&NodeId) -> bool) -> Option<String> {
+    let id = image.brokers().find(|broker| !broker.is_active() && !is_ignored(&broker.id))?.id;
+    Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"))
+}
+
+/// The inactive brokers that are drained or have an unfinished drain. Any drain replaces these brokers too.
 pub(super) fn lost_brokers(image: &Image) -> Vec<NodeId> {
     let unfinished = image.operations().iter().filter(|operation| !operation.state.is_finished() && !operation.paused);
     let queued = unfinished.filter_map(|operation| drained_broker(&operation.kind));
@@ -69,13 +61,14 @@ pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) ->
     }
 
     let ignored = operation.kind.ignored_brokers(image);
-    if matches!(operation.kind, OperationKind::Apply { .. }) {
+    if matches!(operation.kind, OperationKind::Apply { .. }) || operation.is_automatic() {
         return health_problem(image, &ignored, defaults);
     }
 
-    // A replica that is catching up goes first. An offline partition copies nothing, so it delays no other.
+    // A move removes a replica only after its successor is in sync, so it need not wait for other partitions or
+    // replicas. Those on a full disk would never catch up.
     let lost = if drained_broker(&operation.kind).is_some() { lost_brokers(image) } else { Vec::new() };
-    let problem = problem_without(image, &ignored, &lost, PartitionImage::has_leader, defaults);
+    let problem = inactive_broker(image, |id| ignored.contains(*id) || lost.contains(id));
     problem.or_else(|| offline_remainder(image, operation))
 }
 

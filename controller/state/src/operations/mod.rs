@@ -1,5 +1,5 @@
 //! Plans and advances operations ([`millrace_metadata::operation`]). The active controller takes one step at a time
-//! while the cluster is healthy. All state is in the image, so a new active controller resumes where the previous one
+//! while the cluster allows it. All state is in the image, so a new active controller resumes where the previous one
 //! stopped.
 
 mod apply;
@@ -99,8 +99,9 @@ fn urgent_drain<'a>(image: &'a Image, first: &Operation) -> Option<&'a Arc<Opera
     }
 
     let lost = lost_brokers(image);
-    let mut queued = image.operations().iter().filter(|other| !other.state.is_finished() && !other.paused);
-    queued.find(|other| drained_broker(&other.kind).is_some_and(|broker| lost.contains(&broker)))
+    let queued = image.operations().iter().filter(|other| !other.state.is_finished() && !other.paused);
+    let mut urgent = queued.filter(|other| drained_broker(&other.kind).is_some_and(|broker| lost.contains(&broker)));
+    urgent.find(|drain| !is_idle_drain(image, drain))
 }
 
 /// The rebalances that are neither finished nor paused.
@@ -115,8 +116,10 @@ fn has_orphaned_replica(image: &Image) -> bool {
     partitions.any(|p| p.replicas.iter().any(|replica| image.broker(*replica).is_none()))
 }
 
-/// Removes the directory throttles that operations set on a broker that is about to be unregistered.
+/// Removes the throttles that operations set on a broker that is about to be unregistered.
 pub(crate) fn release_broker(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
+    throttle::release_rates(draft, broker, defaults);
+
     let operations = Arc::clone(draft.image().operations());
     for operation in operations.iter().filter(|operation| !operation.state.is_finished()) {
         if matches!(&operation.kind, OperationKind::Drain { location: holder, .. } if holder.broker == broker && holder.dir.is_some())

@@ -73,6 +73,8 @@ pub(super) fn advance(
             let overwrites = !operation.is_automatic();
             throttle::rates(draft, Some(pace.bytes_per_second), |rate| rate.is_none() || overwrites, cx.defaults);
         }
+    } else if is_throttled {
+        throttle::resume_rates(draft, pace.bytes_per_second, !operation.is_automatic(), cx.defaults);
     }
 
     match start_moves(draft, plan, pace, cx.defaults) {

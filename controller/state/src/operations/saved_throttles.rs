@@ -49,6 +49,16 @@ impl Throttle {
         }
     }
 
+    /// Whether no operation holds the setting. False below the level that records this.
+    pub fn is_released(&self, image: &Image) -> bool {
+        are_saved(image) && !self.is_held(image)
+    }
+
+    /// Whether an operation holds the setting. False below the level that records this.
+    pub fn is_held(&self, image: &Image) -> bool {
+        image.documents().get(&self.document_key(image)).is_some()
+    }
+
     /// Marks the present value as that of an operation.
     pub fn adopt(&self, draft: &mut Draft) {
         let own = self.value(draft.image()).map(str::to_owned);

@@ -30,6 +30,11 @@ fn all_rates(image: &Image) -> Vec<Throttle> {
     image.brokers().flat_map(|broker| RATES.map(|key| of_broker(broker.id, key))).collect()
 }
 
+/// The broker's own rate, or else the cluster's.
+fn effective_rate<'a>(image: &'a Image, throttle: &Throttle) -> Option<&'a str> {
+    throttle.value(image).or_else(|| image.cluster_config()?.get(throttle.key).map(|rate| &**rate))
+}
+
 /// Throttles the reassignments of these topics on every broker. `None` removes the throttle.
 pub(super) fn topics<'a>(
     draft: &mut Draft,
@@ -53,8 +58,27 @@ pub(super) fn rates(
 ) {
     let rate = bytes_per_second.map(|rate| rate.to_string());
     for throttle in all_rates(draft.image()) {
-        if replaces(throttle.value(draft.image())) {
+        if replaces(effective_rate(draft.image(), &throttle)) {
             throttle.set(draft, rate.as_deref(), defaults);
+        }
+    }
+}
+
+/// Sets the rates of a running operation again, where one that passed it has restored the operator's.
+pub(super) fn resume_rates(draft: &mut Draft, bytes_per_second: i64, overwrites: bool, defaults: &Defaults) {
+    let rate = bytes_per_second.to_string();
+    for throttle in all_rates(draft.image()) {
+        if throttle.is_released(draft.image()) && (overwrites || effective_rate(draft.image(), &throttle).is_none()) {
+            throttle.set(draft, Some(&rate), defaults);
+        }
+    }
+}
+
+/// Restores one broker's rates before the operation ends.
+pub(super) fn release_rates(draft: &mut Draft, broker: NodeId, defaults: &Defaults) {
+    for throttle in RATES.map(|key| of_broker(broker, key)) {
+        if throttle.is_held(draft.image()) {
+            throttle.set(draft, None, defaults);
         }
     }
 }
@@ -111,21 +135,28 @@ pub(super) fn moves(draft: &mut Draft, broker: NodeId, bytes_per_second: Option<
 pub(crate) fn adopt_throttles(draft: &mut Draft) {
     let image = draft.image().clone();
     let mut topics = BTreeSet::new();
+    let mut own_rates = BTreeSet::new();
 
     for operation in image.operations().iter().filter(|operation| operation.state == OperationState::Running) {
         match &operation.kind {
             OperationKind::Drain { location, bytes_per_second: 1.., .. } if location.dir.is_some() => {
                 of_broker(location.broker, MOVES).adopt(draft);
             }
-            OperationKind::Drain { throttled_topics, .. } => topics.extend(throttled_topics),
+            OperationKind::Drain { throttled_topics, bytes_per_second, .. } if !throttled_topics.is_empty() => {
+                topics.extend(throttled_topics);
+                own_rates.insert(bytes_per_second.to_string());
+            }
             OperationKind::Rebalance { left, pace, .. } if pace.bytes_per_second > 0 => {
                 topics.extend(left.iter().map(|placement| &placement.topic));
+                own_rates.insert(pace.bytes_per_second.to_string());
             }
-            OperationKind::Rebalance { .. } | OperationKind::Apply { .. } => {}
+            OperationKind::Drain { .. } | OperationKind::Rebalance { .. } | OperationKind::Apply { .. } => {}
         }
     }
 
-    let rates = if topics.is_empty() { Vec::new() } else { all_rates(&image) };
+    let mut rates = all_rates(&image);
+    rates.retain(|rate| rate.value(&image).is_some_and(|value| own_rates.contains(value)));
+
     let lists = topics.iter().flat_map(|topic| [LEADER_REPLICAS, FOLLOWER_REPLICAS].map(|key| of_topic(topic, key)));
     for throttle in lists.chain(rates) {
         throttle.adopt(draft);

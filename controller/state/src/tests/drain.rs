@@ -1,13 +1,19 @@
 //! Draining brokers and log directories.
 
-use millrace_metadata::command::{DirAssignment, NewTopic};
+use millrace_metadata::command::{DirAssignment, NewTopic, Reassignment};
 use millrace_metadata::operation::{OperationAction, OperationState, Placement, RebalanceLimits, ReplicaLocation};
 use millrace_metadata::record::BrokerRegistration;
-use millrace_metadata::{Command, DirId, ErrorCode, NodeId};
+use millrace_metadata::{Command, ConfigResource, DirId, ErrorCode, NodeId, Record, ResourceKind};
 
-use super::operations::catch_up;
+use super::operations::{catch_up, create, id};
 use super::{Cluster, code, registration};
 use crate::{Draft, balance_leaders};
+
+const RATE: &str = "leader.replication.throttled.rate";
+
+fn rate(cluster: &Cluster, broker: NodeId) -> Option<String> {
+    cluster.image.broker_config(broker)?.get(RATE).map(ToString::to_string)
+}
 
 fn drain(broker: NodeId) -> OperationAction {
     OperationAction::Drain {
@@ -311,4 +317,113 @@ fn a_drain_fails_if_its_broker_is_unregistered_with_replicas() {
     cluster.lose(2);
     cluster.advance();
     assert_eq!(cluster.operation(id).state, OperationState::Failed);
+}
+
+#[test]
+fn a_replica_that_stays_behind_stops_no_move() {
+    let plan = vec![Placement { topic: "t".to_owned(), partition: 0, replicas: vec![1, 2, 4] }];
+    let rebalance = OperationAction::Rebalance { plan, pace: RebalanceLimits { concurrency: 1, bytes_per_second: 0 } };
+
+    for (action, is_lost) in [(drain(3), true), (drain(3), false), (rebalance, false)] {
+        let mut cluster = Cluster::of(4);
+        cluster.assigned("t", &[1, 2, 3]);
+        cluster.alter_partition(1, cluster.isr_change("t", &[1, 3])).unwrap();
+        if is_lost {
+            cluster.fence(3);
+        }
+
+        let operation = cluster.operate(action).unwrap();
+        cluster.advance();
+        cluster.advance();
+        assert_eq!(cluster.partition("t").adding[..], [4]);
+
+        let isr = if is_lost { &[1, 4][..] } else { &[1, 3, 4] };
+        cluster.alter_partition(1, cluster.isr_change("t", isr)).unwrap();
+        cluster.advance();
+        assert_eq!(cluster.partition("t").isr[..], [1, 4]);
+        assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    }
+}
+
+#[test]
+fn a_drain_of_offline_partitions_blocks_no_later_one_behind_a_rollout() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("offline", &[4]);
+    cluster.fence(4);
+    cluster.operate(drain(4)).unwrap();
+    cluster.advance();
+
+    cluster.assigned("t", &[1, 3]);
+    cluster.fence(3);
+    cluster.run(&create("c", "num.partitions=2"));
+    cluster.operate(OperationAction::Apply(id(1))).unwrap();
+    cluster.operate(drain(3)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.partition("t").adding[..], [2]);
+}
+
+#[test]
+fn a_move_is_throttled_again_when_its_source_returns() {
+    let mut cluster = Cluster::of(2);
+    cluster.assigned("t", &[2]);
+    cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+
+    cluster.fence(2);
+    cluster.advance();
+    assert_eq!(rate(&cluster, 2), None);
+
+    cluster.heartbeat(2, |_| {});
+    cluster.advance();
+    assert_eq!((cluster.partition("t").leader, rate(&cluster, 2).as_deref()), (2, Some("1000")));
+}
+
+#[test]
+fn a_broker_that_is_unregistered_during_a_drain_keeps_its_own_rate() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 2]);
+    cluster.image.apply(&Record::config(ConfigResource::new(ResourceKind::Broker, "4"), RATE, Some("7".to_owned())));
+    cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(rate(&cluster, 4).unwrap(), "1000");
+
+    cluster.lose(4);
+    assert_eq!((rate(&cluster, 4).unwrap(), cluster.image.broker_config(4).unwrap().len()), ("7".to_owned(), 1));
+}
+
+#[test]
+fn a_drain_cancels_a_reassignment_that_awaits_its_lost_broker() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 2, 4]);
+    cluster.fence(4);
+    let partitions = vec![Reassignment { topic: "t".to_owned(), partition: 0, replicas: Some(vec![1, 4]) }];
+    cluster.run(&Command::AlterPartitionReassignments { partitions, allow_rf_change: true });
+    assert!(cluster.partition("t").is_reassigning());
+
+    let operation = cluster.operate(drain(4)).unwrap();
+    for _ in 0..10 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    assert!(!cluster.partition("t").replicas.contains(&4));
+}
+
+#[test]
+fn a_drain_also_replaces_an_unregistered_broker() {
+    let mut cluster = Cluster::of(5);
+    cluster.assigned("t", &[1, 2, 3]);
+    cluster.lose(3);
+    let operation = cluster.operate(drain(2)).unwrap();
+    for _ in 0..10 {
+        cluster.advance();
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    assert!([1, 4, 5].iter().all(|id| cluster.partition("t").isr.contains(id)));
 }

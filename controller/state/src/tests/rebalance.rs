@@ -310,3 +310,55 @@ fn a_rebalance_that_spans_the_upgrade_removes_its_throttles() {
     cluster.operate(OperationAction::Cancel(id)).unwrap();
     assert_eq!((limits(&cluster), cluster.image.documents().bytes()), (0, 0));
 }
+
+#[test]
+fn the_upgrade_keeps_a_rate_that_is_not_the_operations() {
+    let mut cluster = uneven();
+    cluster.image.apply(&Record::FeatureLevel { name: MILLRACE_VERSION.to_owned(), level: SAVED_THROTTLES - 1 });
+    let id = cluster.operate(rebalance(vec![placement(0, &[1, 3])], 1)).unwrap();
+    cluster.advance();
+
+    let key = "leader.replication.throttled.rate";
+    cluster.image.apply(&Record::config(ConfigResource::new(ResourceKind::Broker, "1"), key, Some("7".to_owned())));
+    raise(&mut cluster, SAVED_THROTTLES).unwrap();
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
+    assert_eq!(setting(&cluster, ResourceKind::Broker, "1", key).unwrap(), "7");
+}
+
+#[test]
+fn a_rebalance_is_throttled_again_after_a_drain_has_passed_it() {
+    let mut cluster = uneven();
+    cluster.assigned("offline", &[4]);
+    cluster.fence(4);
+    let holder = ReplicaLocation { broker: 4, dir: None };
+    let drain = cluster.operate(OperationAction::Drain { holder, path: String::new(), bytes_per_second: 7 }).unwrap();
+    cluster.advance();
+
+    let id = cluster.operate(rebalance(vec![placement(0, &[1, 3]), placement(1, &[1, 3])], 1)).unwrap();
+    cluster.advance();
+    let rate = |cluster: &Cluster| setting(cluster, ResourceKind::Broker, "1", "leader.replication.throttled.rate");
+    assert_eq!(rate(&cluster).unwrap(), "1000000");
+
+    cluster.operate(OperationAction::Pause(id)).unwrap();
+    cluster.heartbeat(4, |_| {});
+    cluster.advance();
+    assert_eq!(rate(&cluster).unwrap(), "7");
+
+    cluster.operate(OperationAction::Cancel(drain)).unwrap();
+    assert_eq!(rate(&cluster), None);
+    cluster.operate(OperationAction::Resume(id)).unwrap();
+    cluster.advance();
+    assert_eq!(rate(&cluster).unwrap(), "1000000");
+}
+
+#[test]
+fn automatic_rebalance_keeps_the_rate_of_the_cluster() {
+    let mut cluster = uneven();
+    let key = "leader.replication.throttled.rate";
+    cluster.image.apply(&Record::config(ConfigResource::new(ResourceKind::Broker, ""), key, Some("7".to_owned())));
+
+    automatic(&mut cluster).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!((moving(&cluster), setting(&cluster, ResourceKind::Broker, "1", key)), (1, None));
+}
