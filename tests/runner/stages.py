@@ -46,7 +46,7 @@ def simulation() -> list[Result]:
     os.environ.setdefault("SIM_MIRRORED_SEEDS", "200")
     os.environ.setdefault("SIM_TIERED_SEEDS", "3000")
     os.environ.setdefault("SIM_LINK_SEEDS", "1000")
-    tests = "test(=seeds::seeds) | test(/seeds::(mixed|tiered|link)_seeds/) | not default()"
+    tests = "test(/^seeds::seeds/) | test(/seeds::(mixed|tiered|link)_seeds/) | not default()"
     return nextest("--release", "-p", "millrace-sim", "--ignore-default-filter", "-E", tests)
 
 

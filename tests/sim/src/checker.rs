@@ -18,6 +18,7 @@ use crate::rpc::{Rec, Tp, is_idempotent};
 pub const SURVIVES: &str = "durable records survive a restart";
 pub const ACCEPTED: &str = "an idempotent producer's sequence is always accepted";
 pub const ELIGIBLE: &str = "ISR and ELR members have all committed records";
+pub const STAYS_ELIGIBLE: &str = "a takeover leaves the ISR eligible";
 
 type Checked = Result<(), Violation>;
 
@@ -174,7 +175,9 @@ impl Checker {
         let history = self.histories.entry(tp).or_default();
         let log = self.replicas.get(&(now.leader, tp)).map_or(&[][..], |shadow| &shadow.recs);
         let loser = history.promises.elected(now.leader, log);
-        let is_failover = then.isr.contains(&now.leader) || then.replicas != now.replicas;
+        // A drained leader hands over to a follower in the change that adds it to the ISR.
+        let is_handover = now.isr.contains(&then.leader);
+        let is_failover = is_handover || then.isr.contains(&now.leader) || then.replicas != now.replicas;
         if is_failover || history.loss_allowed || self.rolled_back.contains(&tp) {
             return Ok(());
         }
@@ -184,7 +187,7 @@ impl Checker {
             return Err(Violation::new(KEEPS_WRITTEN, format!("{tp:?}: {} replaces {former}", now.leader)));
         }
         match then.isr.iter().find(|node| took_part(node) && !now.elr.contains(node)) {
-            Some(node) => Err(Violation::new("a takeover leaves the ISR eligible", format!("{tp:?}: {node}: {now:?}"))),
+            Some(node) => Err(Violation::new(STAYS_ELIGIBLE, format!("{tp:?}: {node}: {now:?}"))),
             None => Ok(()),
         }
     }

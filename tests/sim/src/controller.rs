@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millrace_metadata::command::Heartbeat;
 use millrace_metadata::features::{TABLE, missing_level};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
-use millrace_state::{Cx, Defaults, Draft, Session, Sessions, bootstrap, decide_into};
+use millrace_state::{Cx, Defaults, Draft, Session, Sessions, advance_operation, bootstrap, decide_into};
 use rand::rngs::StdRng;
 
 pub const CLUSTER: &str = "sim";
@@ -117,6 +117,13 @@ impl Controller {
     pub fn run_task(&mut self, decide: impl FnOnce(&mut Draft, &Defaults)) {
         let mut draft = Draft::new((**self.image()).clone());
         decide(&mut draft, &self.defaults);
+        self.commit(draft.into_records());
+    }
+
+    pub fn advance_operation(&mut self, now_ms: i64) {
+        let mut draft = Draft::new((**self.image()).clone());
+        let Controller { rng, defaults, sessions, .. } = self;
+        advance_operation(&mut draft, &mut Cx { me: 0, now_ms, wall_ms: now_ms, rng, defaults, sessions, quorum: &[] });
         self.commit(draft.into_records());
     }
 

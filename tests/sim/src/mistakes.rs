@@ -2,7 +2,7 @@
 
 use millrace_replica::ELECTION_WAIT_MS;
 
-use crate::checker::{ACCEPTED, ELIGIBLE, SURVIVES};
+use crate::checker::{ACCEPTED, ELIGIBLE, STAYS_ELIGIBLE, SURVIVES};
 use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
@@ -133,6 +133,16 @@ fn an_older_copy_that_leads_without_waiting_is_detected() {
 
     let leads_alone = [snapshot, crash(2_700, 1, 2_500), crash(2_700, 2, 2_500)];
     assert_plan_breaks(MIXED_SEEDS, Mutation::SkipsElectionWait, ACCEPTED, |seed| of_three(seed, 1, &leads_alone));
+}
+
+/// The checker excuses only a new leader whose predecessor stays in the ISR.
+#[test]
+fn a_takeover_that_discards_the_isr_is_detected() {
+    let faults = [crash(1_000, 1, 2_000), crash(1_000, 2, 300), crash(1_000, 3, 300)];
+    assert_plan_breaks(MIXED_SEEDS, Mutation::TakesOverAlone, STAYS_ELIGIBLE, |seed| Plan {
+        election_wait_ms: 250,
+        ..of_three(seed, 1, &faults)
+    });
 }
 
 /// The checker excuses only the truncation of a transaction.

@@ -34,6 +34,8 @@ pub enum Mutation {
     OmitsAborted,
     /// A `read_committed` fetch lists aborted transactions that ended before its offset.
     ListsOldAborted,
+    /// The controller loses the operator's throttles that it has saved.
+    ForgetsThrottles,
     /// A crash loses the aborted index.
     ForgetsAborted,
     /// A leader accepts the first write of a transaction without asking the coordinator.
@@ -116,6 +118,8 @@ pub enum Mutation {
     ShortensFirstCopy,
     /// A broker registers without reporting the replicas that had moved to a lost directory.
     ForgetsMoves,
+    /// A returning replica replaces a provisional leader, and no other stays eligible.
+    TakesOverAlone,
 }
 
 pub const ALL: [Mutation; 10] = [
@@ -176,6 +180,14 @@ impl Mutation {
                         let isr = Some(Nodes::from_slice(&[*id]));
                         PartitionDelta { leader: Some(*id), isr, ..PartitionDelta::default() }
                     }),
+                    Mutation::TakesOverAlone if image.replica_logs((topic.id, index)).commit_limit().is_some() => {
+                        p.replicas.iter().filter(|id| !p.isr.contains(id)).find(active).map(|id| PartitionDelta {
+                            leader: Some(*id),
+                            isr: Some(Nodes::from_slice(&[*id])),
+                            elr: Some(Nodes::new()),
+                            ..PartitionDelta::default()
+                        })
+                    }
                     Mutation::IgnoresElr if p.has_leader() && rng.random_bool(0.02) => {
                         let mut isr = p.isr.clone();
                         isr.extend(p.replicas.iter().filter(active).filter(|r| !p.isr.contains(r)).copied());

@@ -83,6 +83,7 @@ fn play(world: &mut World) -> Result<(), Violation> {
         world.transactions_ended()?;
         world.groups_converged()?;
         world.participants_converged()?;
+        world.operations_ended()?;
         world.link_converged()?;
         world.all_uploaded()
     });

@@ -12,11 +12,13 @@ use std::time::Instant;
 use crate::bucket::stats::{COUNTS, Count};
 use crate::link::stats::{COMMON, RARE};
 use crate::mirror::SharedCoverage;
+use crate::mutation::Mutation;
 use crate::plan::{
     CONSUMER_GROUP_SEEDS, LEASE_SEEDS, LINK_SEEDS, MIXED_SEEDS, Plan, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,
 };
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
+use crate::throttle_ledger::RESTORED;
 
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
 const SEEDS: u64 = 200;
@@ -148,6 +150,18 @@ fn tiered_seeds_that_turn_tiering_off() {
         }
     }
     assert!(removed_heads > 0);
+}
+
+#[test]
+fn seeds_with_operations() {
+    let from = number("SIM_FROM").unwrap_or(1);
+    let seeds = from..from + number("SIM_SEEDS").unwrap_or(SEEDS).div_ceil(4);
+    let has_trace = std::env::var_os("SIM_TRACE").is_some();
+    let play = |seed, mutation| run_plan(seed, Plan::of(seed).with_operations(seed), mutation, has_trace).err();
+
+    let failures: Vec<String> = seeds.clone().filter_map(|seed| play(seed, None)).map(|it| it.to_string()).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(seeds.filter_map(|seed| play(seed, Some(Mutation::ForgetsThrottles))).any(|it| it.rule == RESTORED));
 }
 
 #[test]

@@ -32,6 +32,7 @@ mod schema_ledger;
 mod seeds;
 mod stats;
 mod table;
+mod throttle_ledger;
 mod tiering;
 mod trace;
 mod txn_producer;

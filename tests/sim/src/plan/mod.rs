@@ -2,12 +2,14 @@
 
 mod linked;
 mod mixed;
+mod operations;
 mod overlaps;
 mod tiered;
 
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
 use millrace_metadata::names::{LEASE_TABLES, SCHEMAS, TRANSACTION_STATE};
+use millrace_metadata::operation::OperationAction;
 use millrace_replica::ELECTION_WAIT_MS;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -224,6 +226,12 @@ pub enum Fault {
         keep: i64,
     },
     Link(LinkFault),
+    Operation(OperationAction),
+    /// The operator sets a broker's replication rate.
+    Throttle {
+        node: NodeId,
+        rate: i64,
+    },
 }
 
 #[derive(Debug, Clone)]

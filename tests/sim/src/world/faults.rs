@@ -158,6 +158,8 @@ impl World {
             Fault::Tiering { topic, mode } => self.switch_tiering(topic, mode)?,
             Fault::DeleteRecords { partition, keep } => self.delete_all_but(partition, keep),
             Fault::Link(fault) => self.begin_link_fault(fault)?,
+            Fault::Operation(action) => self.submit_operation(action)?,
+            Fault::Throttle { node, rate } => self.set_throttle(node, rate)?,
             admin => self.administer(admin)?,
         }
         Ok(())

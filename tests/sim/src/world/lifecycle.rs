@@ -390,6 +390,7 @@ impl World {
         let (before, now_ms) = (self.controller.index(), self.now_ms());
         self.controller.fence_expired(now_ms);
         self.controller.run_task(elect_unclean);
+        self.advance_operation()?;
         if self.rng.random_bool(0.05) {
             self.controller.run_task(balance_leaders);
         }

@@ -17,6 +17,7 @@ mod link_operator;
 mod links;
 mod maintenance;
 mod markers;
+mod operations;
 mod participants;
 mod read_committed;
 mod registry;
@@ -58,6 +59,7 @@ use crate::plan::{Fault, Plan, pick};
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::schema_ledger::Ledger;
 use crate::stats::Stats;
+use crate::throttle_ledger::ThrottleLedger;
 use crate::tiering::uploads::Uploads;
 use crate::trace::Trace;
 
@@ -139,6 +141,7 @@ pub struct World {
     pub check: Checker,
     pub offsets: OffsetBounds,
     pub counter: Counter,
+    pub throttles: ThrottleLedger,
     pub schemas: Ledger,
     pub outcomes: Outcomes,
     pub ownership: Ownership,
@@ -186,6 +189,7 @@ impl World {
             check,
             offsets: OffsetBounds::default(),
             counter: Counter::default(),
+            throttles: ThrottleLedger::default(),
             schemas: Ledger::default(),
             outcomes: Outcomes::default(),
             ownership: Ownership::default(),
