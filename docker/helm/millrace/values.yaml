@@ -12,6 +12,7 @@ clusterDomain: cluster.local
 requireSpreading: false
 
 # Settings of every node, with Kafka's names: {"num.partitions": 12}
+# The chart sets node.id and advertised.listeners itself. Quote numbers above 2^53, which Helm rounds.
 config:
   default.replication.factor: 3
   min.insync.replicas: 2
@@ -68,5 +69,6 @@ tls:
 
 admin:
   # Secret with admin.scram and admin.properties, as /etc/kafka/docker/certificates of the image writes them. The user
-  # `admin` with a random password when left out.
+  # `admin` with a random password when left out. To change that password, use your own Secret: a rollback restores the
+  # generated one.
   secret: ""

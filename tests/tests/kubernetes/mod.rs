@@ -93,6 +93,11 @@ mod full {
     }
 
     #[test]
+    fn volumes_grow_although_a_broker_is_unready() -> Result<()> {
+        machine()?.python("managed_clusters", "resize")
+    }
+
+    #[test]
     fn terraform_manages_a_cluster() -> Result<()> {
         let tofu = conda_package("opentofu")?.join("bin/tofu");
         let plugins = conda_package("terraform-provider-aws")?.join("plugins");
@@ -107,6 +112,16 @@ mod full {
     #[test]
     fn helm_stops_no_node_that_the_cluster_needs() -> Result<()> {
         machine()?.python("chart_operations", "rollouts")
+    }
+
+    #[test]
+    fn helm_stops_no_node_for_pods_that_cannot_work() -> Result<()> {
+        machine()?.python("chart_operations", "hooks")
+    }
+
+    #[test]
+    fn the_cluster_chart_keeps_unusual_values_and_guards_its_volumes() -> Result<()> {
+        machine()?.python("chart_operations", "guards")
     }
 
     #[test]

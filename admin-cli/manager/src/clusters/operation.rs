@@ -158,8 +158,15 @@ impl Operation {
 
     /// Whether a step after the current one restarts the node.
     pub fn restarts_later(&self, id: i32) -> bool {
-        let mut later = self.steps.iter().filter(|step| step.is_open()).skip(1);
-        later.any(|step| [Action::Restart(id), Action::Resize(id)].contains(&step.action))
+        self.follows(Action::Restart(id)) || self.resizes_later(id)
+    }
+
+    pub fn resizes_later(&self, id: i32) -> bool {
+        self.follows(Action::Resize(id))
+    }
+
+    fn follows(&self, action: Action) -> bool {
+        self.steps.iter().filter(|step| step.is_open()).skip(1).any(|step| step.action == action)
     }
 
     /// The brokers that have restarted with the target's volume.

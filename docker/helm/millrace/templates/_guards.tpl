@@ -4,7 +4,7 @@
 {{- define "millrace.bytes" -}}
 {{- $text := include "millrace.value" . -}}
 {{- $units := dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624
-  "k" 1000 "M" 1000000 "G" 1000000000 "T" 1000000000000 "P" 1000000000000000 -}}
+  "m" 0.001 "k" 1000 "M" 1000000 "G" 1000000000 "T" 1000000000000 "P" 1000000000000000 -}}
 {{- $unit := regexFind "[A-Za-z]*$" $text -}}
 {{- mulf (trimSuffix $unit $text) (get $units $unit | default 1) | printf "%.0f" -}}
 {{- end -}}
@@ -40,7 +40,8 @@
 {{- range $ordinal := until (int $values.replicas) -}}
 {{- with lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-%d" $name $ordinal) -}}
 {{- $existing := lookup "apps/v1" "StatefulSet" $namespace $name -}}
-{{- $isChanged := or (not $existing) (ne $wanted (include "millrace.templateBytes" $existing | int64)) -}}
+{{- $isUnused := ge $ordinal (dig "spec" "replicas" 0 $existing | int) -}}
+{{- $isChanged := or $isUnused (ne $wanted (include "millrace.templateBytes" $existing | int64)) -}}
 {{- if and $isChanged (lt (include "millrace.bytes" .spec.resources.requests.storage | int64) $wanted) -}}
 {{- $patch := dict "spec" (dict "resources" (dict "requests" (dict "storage" $size))) | toJson -}}
 {{- $commands = append $commands (printf "kubectl -n %s patch pvc %s -p '%s'" $namespace .metadata.name $patch) -}}
@@ -49,6 +50,11 @@
 {{- end -}}
 
 {{- with lookup "apps/v1" "StatefulSet" $namespace $name -}}
+{{- $class := (index .spec.volumeClaimTemplates 0).spec.storageClassName | default "" -}}
+{{- if ne $class (include "millrace.value" ($values.storage.className | default "")) -}}
+{{- fail (printf "%s.storage.className: a volume cannot change its class; set it to %q" $role $class) -}}
+{{- end -}}
+
 {{- $current := include "millrace.templateBytes" . | int64 -}}
 {{- if gt $current $wanted -}}
 {{- fail (printf "%s.storage.size=%s: a volume cannot shrink; set it to %s or more" $role $size (index .spec.volumeClaimTemplates 0).spec.resources.requests.storage) -}}
@@ -70,9 +76,11 @@
 {{- define "millrace.guardNewCa" -}}
 {{- $stage := .Values.tls.newCa | default "" | toString -}}
 {{- $name := include "millrace.name" . -}}
+{{- /* A dry run on the client sees no objects. */ -}}
+{{- $isHidden := and $stage .Release.IsUpgrade (not (lookup "v1" "Service" .Release.Namespace $name)) -}}
 {{- if not (has $stage (list "" "trust" "use")) -}}
 {{- fail (printf "tls.newCa=%s: set it to trust, and in a later upgrade to use" $stage) -}}
-{{- else if and $stage (or .Values.tls.secret (not (lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name)))) -}}
+{{- else if and $stage (or .Values.tls.secret (not (or $isHidden (lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name))))) -}}
 {{- fail "tls.newCa replaces the certificate that an earlier installation has generated; there is none, so leave it empty" -}}
 {{- end -}}
 

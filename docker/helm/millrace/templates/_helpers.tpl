@@ -139,7 +139,8 @@ spec:
 {{- if kindIs "slice" . -}}
 {{- range $at, $item := . }}{{ if $at }},{{ end }}{{ include "millrace.value" $item }}{{ end -}}
 {{- else if and (kindIs "float64" .) (eq (floor .) .) -}}
-{{- printf "%.0f" . -}}
+{{- /* Java's Long.MAX_VALUE is rounded up. */ -}}
+{{- regexReplaceAll "^9223372036854775808$" (printf "%.0f" .) "9223372036854775807" -}}
 {{- else -}}
 {{- toString . -}}
 {{- end -}}

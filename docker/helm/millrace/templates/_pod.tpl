@@ -53,10 +53,7 @@ spec:
         - name: KAFKA_BROKER_RACK
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
         {{- end }}
-      {{- with $root.Values.environmentSecret }}
-      envFrom:
-        - secretRef: {name: {{ . | quote }} }
-      {{- end }}
+      {{- with include "millrace.environmentSecret" $root }}{{ . | nindent 6 }}{{ end }}
       ports:
         {{- range .ports }}
         - {name: {{ .name }}, containerPort: {{ .port }}}
@@ -74,19 +71,34 @@ spec:
         - {name: tls, mountPath: /etc/kafka/secrets/tls, readOnly: true}
         - {name: admin, mountPath: /etc/kafka/secrets/admin, readOnly: true}
         - {name: tmp, mountPath: /tmp}
-        {{- range $at, $secret := $root.Values.secrets }}
-        - {name: secret-{{ $at }}, mountPath: {{ printf "/etc/millrace/secrets/%v" $secret | quote }}, readOnly: true}
-        {{- end }}
+        {{- with include "millrace.furtherMounts" $root }}{{ trim . | nindent 8 }}{{ end }}
   volumes:
     - {name: tmp, emptyDir: {}}
     {{- if $readsNode }}
     - {{- include "millrace.zoneVolume" $root | nindent 6 }}
     {{- end }}
     {{- include "millrace.secretVolumes" $root | nindent 4 }}
-    {{- range $at, $secret := $root.Values.secrets }}
-    - name: secret-{{ $at }}
-      secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
-    {{- end }}
+    {{- with include "millrace.furtherVolumes" $root }}{{ trim . | nindent 4 }}{{ end }}
+{{- end }}
+
+{{- define "millrace.environmentSecret" -}}
+{{- with .Values.environmentSecret -}}
+envFrom:
+  - secretRef: {name: {{ . | quote }} }
+{{- end }}
+{{- end }}
+
+{{- define "millrace.furtherMounts" -}}
+{{- range $at, $secret := .Values.secrets }}
+- {name: secret-{{ $at }}, mountPath: {{ printf "/etc/millrace/secrets/%v" $secret | quote }}, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "millrace.furtherVolumes" -}}
+{{- range $at, $secret := .Values.secrets }}
+- name: secret-{{ $at }}
+  secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
+{{- end }}
 {{- end }}
 
 {{- define "millrace.secretVolumes" -}}

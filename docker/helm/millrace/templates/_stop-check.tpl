@@ -1,5 +1,5 @@
-{{/* Fails if a broker that leaves has replicas, or if the last pods of `roles` may not stop. It runs the new image, so it
-also fails if that cannot be pulled: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
+{{/* Fails if a broker that leaves has replicas, or if the last pods of `roles` may not stop. It has the new pods' image,
+service account and Secrets, so it also fails if one is missing: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
 {{- define "millrace.stopCheck" -}}
 {{- $root := .root -}}
 {{- $name := include "millrace.name" $root -}}
@@ -22,12 +22,24 @@ spec:
     spec:
       restartPolicy: Never
       {{- include "millrace.podDefaults" (list $root $root.Values.brokers) | nindent 6 }}
+      {{- with $root.Values.serviceAccount }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       containers:
         - name: check
           {{- include "millrace.containerDefaults" $root | nindent 10 }}
           command: [sh, -ec]
           args:
             - |
+              {{- if eq .hook "pre-rollback" }}
+              remedy="Helm now refuses upgrades until you roll back to the revision that 'helm history' shows as deployed"
+              trap '[ $? = 0 ] || echo "$remedy" >&2' EXIT
+
+              if [ "{{ $root.Values.tls.newCa }}$NEW_CA" = use ]; then
+                echo "that revision's nodes could not connect to the running ones; first upgrade with tls.newCa=trust and --wait" >&2
+                exit 1
+              fi
+              {{- end }}
               last={{ add 99 (int $root.Values.brokers.replicas) }}
               brokers=`millrace broker list -o name`
               for id in $brokers; do
@@ -38,6 +50,11 @@ spec:
                   exit 1
                 fi
               done
+              {{- if eq .hook "pre-rollback" }}
+
+              # The rollback of a refused upgrade restarts no pod.
+              [ "$PODS" != "{{ .pods }}" ] || exit 0
+              {{- end }}
 
               stopping=
               {{- if has "brokers" .roles }}
@@ -52,18 +69,25 @@ spec:
                 echo "the image is of release 0.3.0 or earlier, and cannot check whether a node may stop" >&2
                 exit 0
               fi
-              exec millrace cluster can-stop $stopping --allow-unavoidable --wait 10
+              millrace cluster can-stop $stopping --allow-unavoidable --wait 10
           env:
             - {name: MILLRACE_BOOTSTRAP_SERVER, value: "{{ $name }}.{{ $root.Release.Namespace }}.svc:9092"}
             - {name: MILLRACE_COMMAND_CONFIG, value: /etc/kafka/secrets/admin/admin.properties}
+            - name: PODS
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-revision, key: pods, optional: true}}
+            - name: NEW_CA
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-revision, key: new-ca, optional: true}}
+          {{- with include "millrace.environmentSecret" $root }}{{ . | nindent 10 }}{{ end }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{- toYaml $root.Values.controllers.resources | nindent 12 }}
           volumeMounts:
             - {name: tls, mountPath: /etc/kafka/secrets/tls, readOnly: true}
             - {name: admin, mountPath: /etc/kafka/secrets/admin, readOnly: true}
+            {{- with include "millrace.furtherMounts" $root }}{{ trim . | nindent 12 }}{{ end }}
       volumes:
         - name: tls
           secret: {secretName: {{ $tls | quote }}, defaultMode: 0440}
         - name: admin
           secret: {secretName: {{ include "millrace.adminSecret" $root | quote }}, defaultMode: 0440}
+        {{- with include "millrace.furtherVolumes" $root }}{{ trim . | nindent 8 }}{{ end }}
 {{- end }}

@@ -22,7 +22,9 @@
 
 {{- range $settings := list $common .settings $root.Values.config (index $root.Values .role).config -}}
 {{- range $key, $value := $settings -}}
-{{- if not (kindIs "invalid" $value) -}}
+{{- if and (eq $key "super.users") (kindIs "slice" $value) -}}
+{{- $_ := set $all "KAFKA_SUPER_USERS" (join ";" $value) -}}
+{{- else if not (kindIs "invalid" $value) -}}
 {{- $_ := set $all (include "millrace.variable" $key) (include "millrace.value" $value) -}}
 {{- end -}}
 {{- end -}}

@@ -38,6 +38,9 @@ class Release:
         assert done.returncode == 0, done
         self.settle()
 
+    def revision(self):
+        return json.loads(run("helm", "status", "events", "-o", "json"))["version"]
+
     def pods(self, role=""):
         found = list(self.nodes.pods.values())
         return [it for it in found if it.name.startswith(f"events-{role}") and "drain-check" not in it.name]
@@ -88,6 +91,28 @@ def rollouts():
             release.settle()
         assert set(release.pods()) == first
 
+        # Growing the volumes deletes the StatefulSet, and a broker with a full one may be down.
+        release.take_down("events-brokers-0")
+        run("kubectl", "delete", "statefulset", "events-brokers", "--cascade=orphan")
+        assert upgrade().returncode == 0
+
+        # Helm blocks all upgrades after a refused rollback.
+        atomic = attempt(
+            "helm",
+            "upgrade",
+            "events",
+            CHART,
+            "--reuse-values",
+            "--set=image.tag=next",
+            "--rollback-on-failure",
+            "--timeout=30s",
+        )
+        assert "drain-check" in atomic.stderr, atomic
+        assert upgrade().returncode == 0
+        nodes.failing_pulls.clear()
+        release.settle()
+        assert set(release.pods()) == first
+
         # A broker fails after the hook has passed.
         nodes.dns_cache_seconds = 10
         second = nodes.pod("events-brokers-1")
@@ -105,11 +130,17 @@ def rollouts():
         nodes.failing_pulls.clear()
         release.settle()
 
+        three = release.revision()
         release.upgrade("brokers.replicas=4")
         release.execute("millrace", "topic", "create", "wide", "--partitions", 8)
-        assert "drain-check" in attempt("helm", "rollback", "events", 1).stderr
+        assert "drain-check" in attempt("helm", "rollback", "events", three).stderr
         assert "millrace broker drain 103" in run("kubectl", "logs", "job/events-drain-check")
         assert len(release.pods("brokers")) == 4
+
+        release.execute("millrace", "broker", "drain", 103)
+        run("helm", "rollback", "events", three)
+        release.settle()
+        wait_for("three brokers", lambda: len(release.pods("brokers")) == 3)
         ledger.check()
 
 
@@ -184,6 +215,65 @@ def values_and_recovery():
         run("helm", "upgrade", "events", CHART, "--reuse-values", "--no-hooks")
         release.settle()
         assert kcat("-C", "-e", "-t", "orders").stdout == "one\n"
+
+
+def hooks():
+    """A change that would keep the new pods from starting, or from connecting to the old ones, stops no pod."""
+    with kubernetes(nodes_per_zone=1) as nodes:
+        release = Release(nodes, "--set=controllers.replicas=1,brokers.replicas=1")
+        first = set(release.pods())
+        for value in ("secrets={missing}", "environmentSecret=missing", "serviceAccount=missing"):
+            done = attempt("helm", "upgrade", "events", CHART, "--reuse-values", f"--set={value}", "--timeout=10s")
+            assert "drain-check" in done.stderr, done
+        assert set(release.pods()) == first
+
+        release.upgrade("tls.newCa=trust")
+        release.upgrade("tls.newCa=use")
+        using = release.revision()
+        run("helm", "upgrade", "events", CHART, "--reuse-values", "--dry-run=client")
+        assert "drain-check" in attempt("helm", "rollback", "events", 1).stderr
+        log = run("kubectl", "logs", "job/events-drain-check")
+        assert "first upgrade with tls.newCa=trust" in log and "shows as deployed" in log
+
+        run("helm", "rollback", "events", using)
+        release.upgrade("tls.newCa=trust")
+        run("helm", "rollback", "events", 1)
+        release.settle()
+
+        # Helm does not know of this broker, so the rollback seems to change nothing.
+        run("kubectl", "scale", "statefulset/events-brokers", "--replicas=2")
+        wait_for("the broker", lambda: "101" in release.execute("millrace", "broker", "list", "-o", "name"))
+        release.settle()
+        release.execute("millrace", "topic", "create", "wide", "--partitions", 2, "--replication-factor", 1)
+        assert "drain-check" in attempt("helm", "rollback", "events", release.revision()).stderr
+        assert "millrace broker drain 101" in run("kubectl", "logs", "job/events-drain-check")
+
+
+def guards():
+    """No pod starts, because the image is missing."""
+    config = {"log.retention.ms": 2**63 - 1, "super.users": ["User:a", "User:b"]}
+    values = {"config": config, "serviceAccount": "events-brokers", "brokers": {"storage": {"size": "1.2Ti"}}}
+    (HOME / "values.json").write_text(json.dumps(values))
+
+    with kubernetes(nodes_per_zone=1):
+        run("kubectl", "create", "serviceaccount", "events-brokers")
+        run("helm", "install", "events", CHART, "--set=image.tag=none", f"--values={HOME}/values.json")
+        wait_for("the claims", lambda: len(objects("pvc")) == 6)
+        assert upgrade().returncode == 0
+
+        container = objects("statefulsets")["events-brokers"]["spec"]["template"]["spec"]["containers"][0]
+        variables = {it["name"]: it.get("value") for it in container["env"]}
+        assert variables["KAFKA_LOG_RETENTION_MS"] == "9223372036854775807"
+        assert variables["KAFKA_SUPER_USERS"].endswith(";User:a;User:b")
+        run("kubectl", "delete", "statefulset", "events-brokers", "--cascade=orphan")
+        assert upgrade().returncode == 0
+        refused("cannot change its class", "brokers.storage.className=other")
+
+        # A broker that was removed has left a smaller claim.
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        path = f"/api/v1/namespaces/{NAMESPACE}/persistentvolumeclaims"
+        request("POST", path, {"metadata": {"name": "data-events-brokers-3"}, "spec": claim})
+        refused("patch pvc data-events-brokers-3", "brokers.replicas=4")
 
 
 def managed_values_and_recovery():

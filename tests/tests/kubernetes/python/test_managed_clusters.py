@@ -262,6 +262,29 @@ def refusals():
         ledger.check()
 
 
+def resize():
+    """The last broker cannot catch up, as with a full volume, so the disruption budget allows no eviction."""
+    with kubernetes() as nodes:
+        manager = InstalledManager(nodes)
+        arn = manager.create("full", subnets=ZONES)
+        instance = manager.instance("full")
+        client = ["-b", manager.bootstrap(arn)]
+        millrace(*client, "topic", "create", "load", "-c", "follower.replication.throttled.replicas=*")
+        manager.admin("full", "config", "set", "broker", "3", "follower.replication.throttled.rate=1")
+
+        last = nodes.pod(f"{instance}-3-0")
+        nodes.failing_pulls.add(last.name)
+        last.container.signal()
+        wait_for("the exit", lambda: not last.container)
+        millrace(*client, "produce", "load", stdin=f"{'x' * 1000}\n" * 8000)
+        nodes.failing_pulls.clear()
+        readiness = f"curl -s -m 5 http://{last.ip}:{last.specs[-1]['readinessProbe']['httpGet']['port']}/readyz"
+        wait_for("the backlog", lambda: "not in sync" in subprocess.getoutput(readiness))
+
+        manager.update("update_storage", arn, VolumeSizeGB=20)
+        assert {it["status"]["capacity"]["storage"] for it in objects("pvc", instance).values()} == {"20Gi"}
+
+
 def terraform():
     with kubernetes() as nodes:
         manager = InstalledManager(nodes, subnets={"subnet-1": "zone-c", "subnet-2": "zone-a"})

@@ -66,8 +66,17 @@ class Pod:
         for source in spec.get("envFrom", []):
             found |= {key: it.decode() for key, it in self.data("secrets", source["secretRef"]["name"]).items()}
         for it in spec.get("env", []):
-            reference = it.get("valueFrom", {}).get("fieldRef")
-            found[it["name"]] = self.field(reference["fieldPath"]) if reference else expand(it.get("value", ""), found)
+            source = it.get("valueFrom", {})
+            if reference := source.get("fieldRef"):
+                found[it["name"]] = self.field(reference["fieldPath"])
+            elif reference := source.get("configMapKeyRef"):
+                if (
+                    not reference.get("optional")
+                    or (self.namespace, reference["name"]) in self.cache["configmaps"].items
+                ):
+                    found[it["name"]] = self.data("configmaps", reference["name"])[reference["key"]].decode()
+            else:
+                found[it["name"]] = expand(it.get("value", ""), found)
         return found
 
     def files(self, source):

@@ -41,6 +41,18 @@ impl Pods<'_> {
         let program = site.program(node.id);
         Ok(self.kubernetes.pods(&site.name).into_iter().find(|pod| pod.program == program))
     }
+
+    /// A broker with a full volume is unready until its own resize, so the disruption budget would never allow the
+    /// resizes before it.
+    fn precedes_an_unready_resize(&self, cluster: &Cluster) -> Result<bool> {
+        let Some(operation) = cluster.operation() else { return Ok(false) };
+        for node in cluster.nodes.iter().filter(|node| operation.resizes_later(node.id)) {
+            if self.pod(cluster, node)?.is_some_and(|pod| !pod.is_ready) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 fn lacks_address(cluster: &Cluster, node: &Node) -> bool {
@@ -111,9 +123,10 @@ impl Supervisor for Pods<'_> {
     }
 
     async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {
+        let obeys_budget = !self.precedes_an_unready_resize(cluster)?;
         match self.pod(cluster, node)? {
             // The drain of a machine may be evicting another node.
-            Some(pod) if pod.is_ready => self.kubernetes.evict(&pod, grace).await,
+            Some(pod) if pod.is_ready && obeys_budget => self.kubernetes.evict(&pod, grace).await,
             Some(pod) => self.kubernetes.delete_pod(&pod, grace).await.map(|()| true),
             None => Ok(true),
         }
