@@ -23,7 +23,7 @@ pub enum FrameError {
     TooLong { size: usize, limit: usize },
     /// The size field holds the start of a TLS handshake.
     #[error(
-        "the client uses TLS on a plaintext listener; set security.protocol=PLAINTEXT in the client, or use another listener"
+        "the client uses TLS on a plaintext listener; set security.protocol=PLAINTEXT or SASL_PLAINTEXT in the client, or use another listener"
     )]
     Tls,
 }

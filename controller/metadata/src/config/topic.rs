@@ -89,7 +89,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("segment.index.bytes", Kind::Int, "10485760", Check::AtLeast(4),
         "Size of an offset index file. Storage has no such files.").unused(),
     def("segment.jitter.ms", Kind::Long, "0", Check::AtLeast(0),
-        "Maximum jitter subtracted from segment.ms. Millrace has no segments: retention deletes individual batches.").unused(),
+        "Maximum jitter subtracted from segment.ms. Partitions have no segment files: retention deletes individual batches.").unused(),
     def("segment.ms", Kind::Long, "604800000", Check::AtLeast(1),
         "Time after which the newest records of a compacted topic become eligible for cleaning."),
     def("unclean.leader.election.enable", Kind::Bool, "false", Check::Any,

@@ -111,7 +111,7 @@ async fn first_byte(stream: &TcpStream) -> Result<(), HandshakeError> {
         [HANDSHAKE, ..] => Ok(()),
         // A Kafka request starts with its size, and the first request is small.
         [0, ..] => Err(HandshakeError::NotTls(
-            "the client uses plaintext on a TLS listener; set security.protocol=SSL in the client, or use another listener",
+            "the client uses plaintext on a TLS listener; set security.protocol=SSL or SASL_SSL in the client, or use another listener",
         )),
         _ => Err(HandshakeError::NotTls("the client uses neither TLS nor the Kafka protocol; check its port")),
     }
