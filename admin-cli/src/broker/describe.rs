@@ -1,6 +1,7 @@
 //! `millrace broker describe`.
 
 use clap::Args;
+use millrace_admin::brokers::hidden_replicas;
 use millrace_admin::health::Health;
 use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
@@ -100,7 +101,9 @@ impl Subcommand for Describe {
         let health = Health::fetch(client).await?;
         let cluster = &health.cluster;
         let unknown = || Error::failed(format!("there is no broker {id}"), "Run `millrace broker list` to see them.");
-        let broker = cluster.brokers.iter().find(|broker| broker.id == id).ok_or_else(unknown)?.clone();
+        let mut broker = cluster.brokers.iter().find(|broker| broker.id == id).ok_or_else(unknown)?.clone();
+        broker.replicas += hidden_replicas(client, id).await?.unwrap_or(0);
+
         let partitions = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let lagging = partitions.filter(|p| p.replica_nodes.contains(&id.into()) && !p.isr_nodes.contains(&id.into()));
         let quorum = health.controllers().unwrap_or_default();

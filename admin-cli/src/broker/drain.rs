@@ -1,6 +1,7 @@
 //! `millrace broker drain`.
 
 use clap::Args;
+use millrace_admin::brokers::hidden_replicas;
 use millrace_admin::operation_requests::encode_rate;
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
@@ -45,6 +46,9 @@ pub struct Drained {
     operation: Option<i64>,
     /// The partitions that the broker held.
     partitions: Vec<Held>,
+    /// Its further replicas, of topics that the user may not describe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hidden_replicas: Option<usize>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -75,7 +79,7 @@ impl Row for Held {
 impl Render for Drained {
     fn page(&self, page: &mut Page) {
         let broker = self.broker;
-        let count = self.partitions.len();
+        let count = self.partitions.len() + self.hidden_replicas.unwrap_or(0);
         let place = self.directory.iter().map(|path| format!("{path} of ")).collect::<String>() + "broker";
         let id = self.operation.unwrap_or_default();
 
@@ -83,7 +87,12 @@ impl Render for Drained {
             (State::Planned, 0) => {
                 page.line(format_args!("{place} {broker} holds no replicas of the topics that you may describe"))
             }
-            (State::Planned, _) => page.table(&self.partitions),
+            (State::Planned, _) => {
+                page.table(&self.partitions);
+                if let Some(hidden) = self.hidden_replicas {
+                    page.line(format_args!("{hidden} replica(s) of topics that you may not describe would move too"));
+                }
+            }
             (State::Moving, _) => page.line(format_args!(
                 "operation {id} is moving {count} replica(s) away from {place} {broker}; check it \
                      with `millrace operation describe {id}`"
@@ -125,6 +134,11 @@ impl Subcommand for Drain {
         let broker = self.broker;
         let submit = self.submit;
         let partitions = held(cx.cluster().await?, broker, self.directory.as_deref()).await?;
+
+        // The listing of a directory hides no topic.
+        let hidden = hidden_replicas(cx.cluster().await?, broker).await?;
+        let hidden_replicas = hidden.filter(|count| *count > 0 && self.directory.is_none());
+
         let request = AlterOperationsRequest {
             action: operation_action::DRAIN,
             number: broker.into(),
@@ -151,7 +165,7 @@ impl Subcommand for Drain {
             (false, true) => State::Moving,
             (false, false) => State::Drained,
         };
-        Ok(Drained { broker, directory: self.directory, state, operation, partitions })
+        Ok(Drained { broker, directory: self.directory, state, operation, partitions, hidden_replicas })
     }
 }
 

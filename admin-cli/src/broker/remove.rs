@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use millrace_admin::brokers::hidden_replicas;
 use millrace_client::Client;
 use millrace_metadata::ErrorCode;
 use millrace_wire::messages::{BrokerId, UnregisterBrokerRequest};
@@ -73,7 +74,8 @@ impl Subcommand for Remove {
         let client = cx.cluster().await?;
         let metadata = client.metadata(None).await?;
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        let held = partitions.filter(|partition| partition.replica_nodes.contains(&BrokerId(id))).count();
+        let visible = partitions.filter(|partition| partition.replica_nodes.contains(&BrokerId(id))).count();
+        let held = visible + hidden_replicas(client, id).await?.unwrap_or(0);
         let subject = format!("broker {id}");
         if is_live(client, id).await? {
             let what = format!("{subject} is running and would register again immediately");

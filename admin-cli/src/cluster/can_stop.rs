@@ -11,7 +11,7 @@ use millrace_client::Client;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
-use crate::error::Error;
+use crate::error::{Error, Exit};
 use crate::output::{Page, Render, list};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,10 +67,10 @@ impl Subcommand for CanStop {
     const EXAMPLES: &'static [Example] = &[example("millrace cluster can-stop 1 --allow-unavoidable --wait 600")];
 
     async fn run(self, cx: &mut Cx) -> Result<Decision, Error> {
-        let client = cx.cluster().await?.clone();
+        let deadline = Instant::now() + Duration::from_secs(self.wait.into());
+        let client = connect(cx, deadline).await?;
         check_known(&client, &self.nodes).await?;
 
-        let deadline = Instant::now() + Duration::from_secs(self.wait.into());
         let mut decision = self.decide(&client).await;
         while !decision.as_ref().is_ok_and(|decision| decision.safe_to_stop) && Instant::now() < deadline {
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -93,6 +93,18 @@ impl CanStop {
             safe_to_stop: risks.iter().all(|risk| self.allow_unavoidable && risk.cause == Cause::NoRedundancy),
             risks: risks.into_iter().map(|risk| risk.what).collect(),
         })
+    }
+}
+
+/// The bootstrap server may be the node that has just been restarted.
+async fn connect(cx: &mut Cx, deadline: Instant) -> Result<Client, Error> {
+    loop {
+        match cx.cluster().await.cloned() {
+            Err(error) if error.exit() == Exit::Unreachable && Instant::now() < deadline => {
+                tokio::time::sleep(CHECK_INTERVAL).await;
+            }
+            connected => return connected,
+        }
     }
 }
 

@@ -106,11 +106,22 @@ impl Subcommand for Upgrade {
 
     async fn run(self, cx: &mut Cx) -> Result<Changed, Error> {
         let client = cx.cluster().await?;
-        let mut changed = change(client, self.levels, Direction::Upgrade, self.guard).await?;
-        if changed.dry_run {
-            changed.steps = upgrade_steps::find(client).await?;
+        let is_dry_run = self.guard.dry_run();
+        let changed = change(client, self.levels, Direction::Upgrade, self.guard).await;
+        if !is_dry_run {
+            return changed;
         }
-        Ok(changed)
+
+        let steps = upgrade_steps::find(client).await;
+        if changed.is_err() {
+            // No level can be raised during a rolling upgrade, but the steps apply.
+            for step in steps.iter().flatten() {
+                cx.warn(&Error::failed(&step.what, &step.remedy));
+            }
+        }
+
+        let changed = changed?;
+        Ok(Changed { steps: steps?, ..changed })
     }
 }
 

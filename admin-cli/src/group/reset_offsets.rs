@@ -14,7 +14,7 @@ use super::aws_consumer::require_kafka_group;
 use super::offsets_file;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Columns, Page, Render, Row};
+use crate::output::{Columns, Format, Page, Render, Row, warn};
 use crate::terminal::Destructive;
 use crate::text::visible;
 use crate::timestamp::moment;
@@ -149,6 +149,12 @@ impl Subcommand for ResetOffsets {
             );
             self.guard.confirm(&loss)?;
             plan.apply(client, &coordinator, &self.group).await?;
+        }
+
+        if cx.format() == Format::Name {
+            for clamped in &plan.clamped {
+                warn(&clamped.to_string());
+            }
         }
 
         Ok(Reset {

@@ -69,17 +69,29 @@ fn the_commands_find_the_upgrade_steps_that_apply() -> Result<()> {
     archive::unpack(&repo_root().join("tests/compat/8babb661/features.tar.zst"), steps.node.dir())?;
     let broker = steps.node.start()?;
 
-    let expected = ["below millrace.version 22, readers of streams", "Firehose skips", "millrace.version is 9"];
+    steps.node.cli("configuration create old -c log.retention.size=1")?;
+    steps.node.cli("configuration create overridden -c log.retention.size=1 -c log.retention.bytes=-1")?;
+
+    let expected = [
+        "old:1 sets log.retention.size",
+        "below millrace.version 22, readers of streams",
+        "Firehose skips",
+        "millrace.version is 9",
+    ];
     for line in ["millrace cluster upgrade --dry-run", "millrace doctor"] {
         let output = String::from_utf8(steps.node.command(line).output()?.stdout)?;
         assert!(expected.iter().all(|part| output.contains(part)), "{output}");
         assert!(
-            ["release 0.1.0", "ClusterAction", "bucket", "promotion", "acks=1"]
+            ["overridden", "release 0.1.0", "ClusterAction", "bucket", "promotion", "acks=1"]
                 .iter()
                 .all(|part| !output.contains(part)),
             "{output}"
         );
     }
+
+    let refused = steps.node.command("millrace cluster upgrade millrace.version=999 --dry-run").output()?;
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(String::from_utf8(refused.stderr)?.contains("Firehose skips"));
 
     steps.node.cli("cluster upgrade --yes")?;
     assert_eq!(steps.node.run("millrace cluster upgrade --dry-run")?, "the features already have these levels\n");

@@ -1,10 +1,12 @@
 //! Whoever waits for `/readyz`, or asks a command, stops no node that the cluster needs.
 
 use std::fs;
+use std::process::Command;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, free_port, http_get};
+use millrace_tests::harness::{Peer, free_port, http_get, program};
 
 use super::background_producer::BackgroundProducer;
 use super::{TIMEOUT, TOPIC, attempt, create_on, run, wait_for_output, write_backlog};
@@ -166,6 +168,7 @@ fn a_rollout_waits_at_a_controller_while_another_is_down() -> Result<()> {
 #[test]
 fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
     let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 1).combined_node(2).combined_node(3))?;
+    cluster.create_topic(TOPIC, 1, 3, &[("min.insync.replicas", "2")])?;
     run(&cluster, "cluster can-stop 101 --wait 60")?;
     cluster.stop(101)?;
     wait_for_output(&mut cluster, "cluster can-stop 2", "lose its majority")?;
@@ -175,7 +178,15 @@ fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
     cluster.wait("the wait", TIMEOUT, |cluster| Ok(cluster.log_texts().contains("for c:1 waits").then_some(())))?;
     assert!([2, 3].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
 
+    // The ISR shrinks while the restart waits for the voter.
+    cluster.stop(1)?;
     cluster.spawn(101)?;
+    cluster.wait("the wait for the replica", TIMEOUT, |cluster| {
+        assert!([2, 3].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
+        Ok(cluster.log_texts().contains("reject writes with acks=all: operations-0\n").then_some(()))
+    })?;
+
+    cluster.spawn(1)?;
     wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
 }
 
@@ -210,4 +221,91 @@ fn an_emptied_broker_is_unready_although_the_others_were_too() -> Result<()> {
     assert!(readiness(&cluster, 3)?.contains("not in sync"));
     assert_eq!(attempt(&cluster, 3, "cluster can-stop 2 --allow-unavoidable")?.0, 6);
     Ok(())
+}
+
+#[test]
+fn an_emptied_broker_is_unready_even_if_it_is_the_only_one() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 2, 1))?;
+    create_on(&mut cluster, TOPIC, &[1, 2])?;
+    write_backlog(&cluster, TOPIC)?;
+    cluster.stop(2)?;
+    cluster.stop(1)?;
+    empty_disk(&mut cluster, 2)?;
+
+    // At the second start, the directory is no longer new.
+    for _ in 0..2 {
+        cluster.spawn(2)?;
+        cluster.wait("the replica to count", TIMEOUT, |cluster| {
+            let response = readiness(cluster, 2)?;
+            assert_ne!(response, "ready\n");
+            Ok(response.contains("replaced directory").then_some(()))
+        })?;
+        cluster.kill9(2)?;
+    }
+
+    cluster.spawn(1)?;
+    cluster.spawn(2)?;
+    wait_ready(&mut cluster, 2)?;
+    let mark = cluster.spec(2).data_dir().join(".rebuilding");
+    cluster.wait("the end of the rebuild", TIMEOUT, |_| Ok((!mark.exists()).then_some(())))?;
+
+    // With their disks, brokers can start one after the other.
+    cluster.stop(2)?;
+    cluster.stop(1)?;
+    cluster.spawn(2)?;
+    wait_ready(&mut cluster, 2)
+}
+
+#[test]
+fn the_check_also_waits_for_its_bootstrap_server() -> Result<()> {
+    let line = format!("-b 127.0.0.1:{} --timeout 1 cluster can-stop 1 --wait 4", free_port()?);
+    let begun = Instant::now();
+    let output = Command::new(program("millrace")).args(line.split(' ')).output()?;
+
+    assert_eq!(output.status.code(), Some(3));
+    assert!(begun.elapsed() >= Duration::from_secs(4));
+    Ok(())
+}
+
+#[test]
+fn a_listed_controller_is_unready_while_only_two_others_vote() -> Result<()> {
+    let mut cluster = start(Plan::split(Peer::Millrace, 1, 3))?;
+    run(&cluster, "cluster can-stop 103 --wait 60")?;
+    cluster.stop(103)?;
+    wait_for_output(&mut cluster, "cluster can-stop 102", "lose its majority")?;
+    run(&cluster, "cluster remove-controller 103 --yes")?;
+
+    empty_disk(&mut cluster, 103)?;
+    cluster.spawn(103)?;
+    let remedy = cluster.wait("the remedy", TIMEOUT, |cluster| {
+        let log = cluster.log_text(103);
+        Ok(log.split('`').find(|part| part.starts_with("millrace cluster add-controller")).map(str::to_owned))
+    })?;
+    assert!(readiness(&cluster, 103)?.contains("does not vote"));
+
+    run(&cluster, remedy.trim_start_matches("millrace "))?;
+    wait_ready(&mut cluster, 103)
+}
+
+#[test]
+fn a_configuration_restarts_no_leader_whose_successor_is_unreachable() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, TOPIC, &[1, 2, 3])?;
+    let original = cluster.spec(3).clone();
+    cluster.stop(3)?;
+    let nowhere = format!("PLAINTEXT://127.0.0.1:{}", free_port()?);
+    *cluster.spec_mut(3)? = original.clone().set("advertised.listeners", &nowhere);
+    cluster.spawn(3)?;
+
+    run(&cluster, "configuration create c -c memory.limit=300000000")?;
+    run(&cluster, "configuration apply c --no-wait")?;
+    cluster.wait("the wait", TIMEOUT, |cluster| {
+        assert!([1, 2].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
+        Ok(cluster.log_texts().contains("unreachable: node 3").then_some(()))
+    })?;
+
+    cluster.stop(3)?;
+    *cluster.spec_mut(3)? = original;
+    cluster.spawn(3)?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
 }

@@ -16,6 +16,7 @@ fn a_reset_names_each_clamped_offset() -> Result<()> {
     for (target, expected) in [
         ("--to-offset 5000000 --yes", "Offset 5000000 is beyond the end of t-0, so 0 is used"),
         ("--shift-by -3 --dry-run", "Offset -3 is before the start of t-0"),
+        ("--shift-by 9 --yes -o name", "Offset 9 is beyond the end of t-0"),
         ("--shift-by 7 --yes -o json", r#""requested": 7"#),
     ] {
         let output = run(&cluster, &format!("group reset-offsets billing --topic t {target}"))?;

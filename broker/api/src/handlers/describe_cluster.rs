@@ -4,7 +4,7 @@ use millrace_core::Broker;
 use millrace_metadata::acl::{CLUSTER_NAME, ResourceKind};
 use millrace_metadata::{ApiError, ErrorCode, NO_NODE, NodeId};
 use millrace_security::{Operation, OperationSet};
-use millrace_wire::extensions::{Details, PeerCheck, QuorumSummary, Tagged};
+use millrace_wire::extensions::{Details, HiddenReplicas, HiddenReplicasCheck, PeerCheck, QuorumSummary, Tagged};
 use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
@@ -23,8 +23,15 @@ pub async fn handle(cx: NodeCx, request: DescribeClusterRequest) -> Response<Des
         response.unknown_tagged_fields = quorum_summary(&cx).await.tagged();
     }
 
+    if let Some(check) = HiddenReplicasCheck::among(&request.unknown_tagged_fields)
+        && may_inspect(&cx)
+        && let Some(cx) = Broker::narrow(cx.clone())
+    {
+        response.unknown_tagged_fields.extend(hidden_replicas(&cx, check.broker).tagged());
+    }
+
     if let Some(check) = PeerCheck::among(&request.unknown_tagged_fields)
-        && may_check_peers(&cx)
+        && may_inspect(&cx)
         && let Some(cx) = Broker::narrow(cx)
     {
         response.unknown_tagged_fields.extend(cx.broker.peer_report(check).await.tagged());
@@ -33,10 +40,18 @@ pub async fn handle(cx: NodeCx, request: DescribeClusterRequest) -> Response<Des
 }
 
 /// Other users get Kafka's response, which is no denial.
-fn may_check_peers(cx: &NodeCx) -> bool {
+fn may_inspect(cx: &NodeCx) -> bool {
     let authorizer = cx.node().authorizer();
     let mut operations = [Operation::Describe, Operation::ClusterAction].into_iter();
     operations.any(|operation| authorizer.would_allow(cx.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME))
+}
+
+/// DescribeLogDirs gives the same user their names, but only while that broker runs.
+fn hidden_replicas(cx: &Cx, broker: NodeId) -> HiddenReplicas {
+    let image = cx.broker.image();
+    let hidden = image.topics().filter(|topic| !cx.is_topic_visible(&topic.name));
+    let replicas = hidden.flat_map(|topic| &topic.partitions).filter(|partition| partition.replicas.contains(&broker));
+    HiddenReplicas { count: i32::try_from(replicas.count()).unwrap_or(i32::MAX) }
 }
 
 /// Any user may learn whether the metadata is current. The summary names no controller.

@@ -1,6 +1,6 @@
 //! Applies the configuration revision that the metadata assigns to this node, and reports the result.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millrace_config::LiveConfig;
@@ -9,13 +9,14 @@ use millrace_core::Broker;
 use millrace_metadata::config::revision;
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::named_config::{ConfigurationCommand, RevisionReport, display_revision};
+use millrace_metadata::operation::OperationState;
 use millrace_metadata::{Command, Image, NodeId};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::local_copy::{LocalRevision, StoredRevision};
 use crate::error::StartError;
-use crate::stop_check::view_of_voters;
+use crate::stop_check::{partitions, unreachable_brokers, view_of_voters};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
@@ -27,6 +28,7 @@ enum Step {
 
 pub struct RevisionFollower {
     node_id: NodeId,
+    broker: Weak<Broker>,
     copy: LocalRevision,
     live: Arc<LiveConfig>,
     controller: Arc<ControllerLink>,
@@ -40,11 +42,12 @@ impl RevisionFollower {
     ///
     /// # Errors
     /// This node's copy of the revision cannot be read or written.
-    pub fn new(broker: &Broker, restart: watch::Sender<bool>) -> Result<RevisionFollower, StartError> {
+    pub fn new(broker: &Arc<Broker>, restart: watch::Sender<bool>) -> Result<RevisionFollower, StartError> {
         let mut copy = LocalRevision::read(&broker.config.current())?;
         copy.confirm()?;
         Ok(RevisionFollower {
             node_id: broker.node_id,
+            broker: Arc::downgrade(broker),
             copy,
             live: broker.config.clone(),
             controller: broker.controller.clone(),
@@ -114,8 +117,7 @@ impl RevisionFollower {
             return Ok(Step::Report);
         }
 
-        // The controller has checked the replicas, but not the voters.
-        if let Some(why) = view_of_voters(&self.controller).await.wait_reason(self.node_id) {
+        if let Some(why) = self.wait_reason(image).await {
             tracing::info!("the restart for {} waits: {why}", display_revision(id));
             return Ok(Step::Wait);
         }
@@ -123,6 +125,21 @@ impl RevisionFollower {
         tracing::info!("restarting to apply {}", display_revision(id));
         self.copy.set_next(target)?;
         Ok(Step::Restart)
+    }
+
+    /// The controller has not checked the voters or the connections, and the ISRs may have shrunk since it assigned
+    /// the revision.
+    async fn wait_reason(&self, image: &Image) -> Option<String> {
+        let mut view = view_of_voters(&self.controller).await;
+
+        // A rollback does not wait for replicas, because the revision that it replaces may keep them out.
+        if image.operations().open().is_some_and(|operation| operation.state == OperationState::Running)
+            && let Some(broker) = self.broker.upgrade()
+        {
+            view.unreachable = unreachable_brokers(&broker).await;
+            view.partitions = partitions(image, &self.live);
+        }
+        view.wait_reason(self.node_id)
     }
 
     /// Reports the running revision to the controllers if they need it. Returns true if nothing is left to report.

@@ -92,7 +92,7 @@ pub struct ControllerTransport {
 impl ControllerTransport {
     /// Binds the controller listener and sets up its authentication and authorization.
     pub fn open(config: &BrokerConfig, tls: &TlsListeners) -> Result<(Self, ClientQueue), StartError> {
-        let socket = bind_controller(config)?;
+        let socket = bind_controller(config, tls)?;
         if let Some((listener, address)) =
             config.controller_listener().zip(socket.as_ref().and_then(|s| s.local_addr().ok()))
         {
@@ -111,11 +111,16 @@ impl ControllerTransport {
     }
 }
 
-fn bind_controller(config: &BrokerConfig) -> Result<Option<std::net::TcpListener>, StartError> {
+fn bind_controller(config: &BrokerConfig, tls: &TlsListeners) -> Result<Option<std::net::TcpListener>, StartError> {
     let Some(listener) = config.controller_listener() else { return Ok(None) };
+
+    // Any other listener may rely on a firewall that covers only IPv4.
+    let node_auth = tls.get(&listener.name).map(|tls| tls.context().node_auth());
+    let is_authenticated = listener.protocol.has_sasl() || matches!(node_auth, Some(NodeAuth::Certificate));
 
     // A machine may lack IPv6. Any other error occurs again below.
     if listener.host.is_empty()
+        && is_authenticated
         && let Ok(socket) = bind_both_families(listener.port)
     {
         return Ok(Some(socket));

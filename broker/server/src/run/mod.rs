@@ -18,6 +18,7 @@ pub mod node;
 mod options;
 pub mod program;
 mod readiness;
+mod rebuild;
 mod redundancy;
 mod running;
 mod stale_store;

@@ -11,12 +11,13 @@ use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
 use millrace_core::Broker;
 use millrace_core::broker::PEER_TIMEOUT;
-use millrace_metadata::{Image, NodeId, PartitionImage};
+use millrace_metadata::{Image, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
+use super::rebuild::{Rebuild, outside_isr};
 use crate::http::Check;
-use crate::stop_check::{partitions, view_of_voters};
+use crate::stop_check::{partitions, peers, view_of_voters};
 
 /// How long a check waits for other brokers.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(400);
@@ -31,6 +32,8 @@ enum NotReady {
     Damaged(String),
     #[error("this broker's replicas are not in sync yet")]
     OutOfSync,
+    #[error("the replicas of a replaced directory are not in sync yet; keep the disks of the other brokers")]
+    Rebuilding,
     #[error("the other brokers have not reached this one at its advertised address yet")]
     NotReached,
     #[error("readiness.rollout.delay.ms has not passed yet")]
@@ -77,7 +80,7 @@ impl Rollout {
         }
         if let Some(broker) = broker {
             others.extend(peers(broker));
-            view.partitions = partitions(broker);
+            view.partitions = partitions(&broker.image(), &broker.config);
         }
 
         // This node counts too, because a peer that has already stopped is no risk any more.
@@ -116,6 +119,7 @@ async fn check_controller(link: Weak<ControllerLink>, rollout: Arc<Rollout>) -> 
 pub struct BrokerRedundancy {
     broker: Weak<Broker>,
     rollout: Rollout,
+    rebuild: Arc<Rebuild>,
     /// Whether the other brokers have reached this one since its start.
     is_reached: watch::Sender<bool>,
     is_checked: Notify,
@@ -124,10 +128,11 @@ pub struct BrokerRedundancy {
 }
 
 impl BrokerRedundancy {
-    pub fn new(broker: &Arc<Broker>) -> Arc<BrokerRedundancy> {
+    pub fn new(broker: &Arc<Broker>, rebuild: Arc<Rebuild>) -> Arc<BrokerRedundancy> {
         Arc::new(BrokerRedundancy {
             broker: Arc::downgrade(broker),
             rollout: Rollout::new(&broker.config),
+            rebuild,
             is_reached: watch::Sender::new(false),
             is_checked: Notify::new(),
             was_copying: AtomicBool::new(false),
@@ -161,6 +166,12 @@ impl BrokerRedundancy {
     async fn evaluate(&self) -> Result<(), NotReady> {
         let broker = self.broker.upgrade().ok_or(NotReady::Stopping)?;
         check_vote(&broker.controller)?;
+
+        // No broker is exempt from this, because whoever replaces disks would go on to discard the only complete copy.
+        if self.rebuild.is_running(&broker.image()) {
+            return Err(NotReady::Rebuilding);
+        }
+
         let Err(why) = self.check_replicas(&broker).await else { return Ok(()) };
 
         // Health checks rely on this to report the damage of a single node.
@@ -201,18 +212,6 @@ fn exempt_broker(image: &Image) -> Option<NodeId> {
         .live_brokers()
         .min_by_key(|broker| (outside_isr(image, broker.id).next().is_some(), broker.epoch))
         .map(|broker| broker.id)
-}
-
-/// A replica being added was never in sync, and a single one has nothing to copy.
-fn outside_isr(image: &Image, node: NodeId) -> impl Iterator<Item = &PartitionImage> {
-    image.topics_by_id().flat_map(|topic| &topic.partitions).filter(move |partition| {
-        let is_assigned = partition.replicas.contains(&node) && !partition.adding.contains(&node);
-        is_assigned && partition.replicas.len() > 1 && !partition.isr.contains(&node)
-    })
-}
-
-fn peers(broker: &Broker) -> Vec<NodeId> {
-    broker.image().live_brokers().map(|peer| peer.id).filter(|id| *id != broker.node_id).collect()
 }
 
 /// False if the peer does not respond, or has no report. The ISR covers the connections to it.

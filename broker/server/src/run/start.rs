@@ -44,6 +44,7 @@ use super::identity::{self, Claimed, DataDirs};
 use super::lifecycle::{BrokerState, Lifecycle, LifecycleHandle, Timing};
 use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
+use super::rebuild::Rebuild;
 use super::redundancy::BrokerRedundancy;
 pub use super::running::Running;
 use super::running::{PROGRAM, metadata_log_failure};
@@ -70,6 +71,7 @@ struct Components {
     quotas: Arc<Quotas>,
     tokens: Arc<DelegationTokenCache>,
     clean: bool,
+    rebuild: Arc<Rebuild>,
     deadline: Option<Deadline>,
     tls: Arc<TlsListeners>,
     keys: TokenKeys,
@@ -196,7 +198,7 @@ async fn open_components(
     let image = controller.images().borrow().clone();
     check_same_backup(&config, &image)?;
     let mut data = claimed.format(controller.cluster_id())?;
-    let Opened { dirs, clean, recorder } = stores::recover(attempts, &mut data, &controller, &config).await?;
+    let Opened { dirs, clean, recorder, rebuild } = stores::recover(attempts, &mut data, &controller, &config).await?;
     let node_id = config.node_id;
     let replicas = tokio::task::spawn_blocking(move || ReplicaManager::start(ReplicaOptions { node_id, dirs })).await;
     let replicas = Arc::new(replicas.map_err(|error| StartError::part("partitions", error))?);
@@ -220,6 +222,7 @@ async fn open_components(
             quotas,
             tokens,
             clean,
+            rebuild,
             deadline: None,
             tls: Arc::default(),
             keys: TokenKeys::default(),
@@ -314,7 +317,8 @@ async fn serve(
 
     start_export(&mut tasks, &broker, &http);
     let readiness = BrokerReadiness::of(&handle, base.controller.images(), applied_rx, groups.clone());
-    let redundancy = BrokerRedundancy::new(&broker);
+    let redundancy = BrokerRedundancy::new(&broker, base.rebuild.clone());
+    tasks.critical("rebuild", base.rebuild.clone().finish(broker.images.clone()));
     tasks.critical("peer-checks", redundancy.clone().ask_peers());
     http.readiness().begin(redundancy.check(readiness.check()));
 

@@ -14,6 +14,7 @@ use millrace_store::{
 };
 
 use super::identity::{DataDir, DataDirs};
+use super::rebuild::Rebuild;
 use super::stale_store::{self, Older, Recorder};
 use super::{StartError, damaged_store};
 
@@ -38,6 +39,7 @@ pub struct Opened {
     /// No acknowledged record can be missing: every store was closed cleanly, or every write was synced.
     pub clean: bool,
     pub recorder: Recorder,
+    pub rebuild: Arc<Rebuild>,
 }
 
 /// Opens all stores in parallel. Blocks on the disks.
@@ -130,7 +132,8 @@ pub async fn recover(
     }
 
     dirs.extend(missing);
-    Ok(Opened { dirs, clean, recorder })
+    let rebuild = tokio::task::block_in_place(|| Rebuild::detect(&dirs, &image, config.node_id));
+    Ok(Opened { dirs, clean, recorder, rebuild })
 }
 
 /// Deals with the directories that were lost or have returned since the last run. Returns the resulting image.

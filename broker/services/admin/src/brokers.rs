@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::Client;
+use millrace_wire::extensions::{HiddenReplicas, HiddenReplicasCheck, Tagged};
 use millrace_wire::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
 use serde::Serialize;
 
@@ -76,6 +77,14 @@ pub async fn unregistered(client: &Client, metadata: &MetadataResponse) -> Resul
     let mut ids: BTreeSet<i32> = partitions.flat_map(|partition| &partition.replica_nodes).map(|id| id.0).collect();
     ids.retain(|id| with_fenced && cluster.brokers.iter().all(|broker| broker.broker_id.0 != *id));
     Ok(ids)
+}
+
+/// Counts the broker's replicas of the topics that the user may not describe. `None` from Kafka, from release 0.3.0 and
+/// earlier, and without Describe on the cluster.
+pub async fn hidden_replicas(client: &Client, broker: i32) -> Result<Option<usize>, Error> {
+    let request = DescribeClusterRequest::default().with_unknown_tagged_fields(HiddenReplicasCheck { broker }.tagged());
+    let response = client.send(&request).await?;
+    Ok(HiddenReplicas::among(&response.unknown_tagged_fields).and_then(|hidden| usize::try_from(hidden.count).ok()))
 }
 
 /// Whether the user may alter the cluster. True if the cluster does not report it.

@@ -22,7 +22,7 @@ use crate::leader::observers::describe_quorum;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
-use crate::quorum::own_vote::awaits_vote;
+use crate::quorum::own_vote::{Candidacy, awaits_vote};
 use crate::quorum::vote_gate::VoteGate;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 use crate::raft::closable_kv::ClosableKv;
@@ -44,7 +44,7 @@ pub struct Controller {
     liveness: Arc<BrokerLiveness>,
     features: &'static [Feature],
     handed_over: AtomicBool,
-    auto_join: bool,
+    candidacy: Candidacy,
     unclean_elections: Arc<AtomicU64>,
     lease: Duration,
     configured_addresses: Vec<VoterAddress>,
@@ -102,7 +102,7 @@ impl Controller {
     /// Whether this node is meant to be a voter, but that is not committed yet.
     pub fn awaits_vote(&self) -> bool {
         let image = Arc::clone(&self.images.borrow());
-        awaits_vote(&self.raft, &image, self.auto_join)
+        awaits_vote(&self.raft, &image, self.candidacy)
     }
 
     /// The number of unclean leader elections that this node has made since it started.

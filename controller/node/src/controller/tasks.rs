@@ -31,6 +31,7 @@ use crate::quorum::identity::Identity;
 use crate::quorum::join::QuorumJoiner;
 use crate::quorum::leader_info::{LeaderInfo, publish_leader_info};
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::own_vote::Candidacy;
 use crate::quorum::vote_gate::{LogComparison, VoteGate};
 use crate::raft::closable_kv::ClosableKv;
 use crate::raft::config::{Timing, raft_config};
@@ -100,7 +101,10 @@ impl Controller {
             liveness: Arc::new(BrokerLiveness::new(clock, options.periodic_tasks.suspicion_grace_ms)),
             features,
             handed_over: AtomicBool::new(false),
-            auto_join: options.auto_join,
+            candidacy: Candidacy {
+                auto_join: options.auto_join,
+                is_listed: options.voters.iter().any(|voter| voter.node_id == options.node_id),
+            },
             unclean_elections: Arc::default(),
             lease: timing.lease(),
             configured_addresses: options.configured_addresses(),
@@ -232,7 +236,7 @@ impl Controller {
             activity: Arc::clone(&self.activity),
             log: self.log.clone(),
             me: Peer { controller: self.identity.node_id, dir: self.identity.dir, host, port },
-            is_pinned: options.voters.iter().any(|v| v.node_id == options.node_id),
+            is_pinned: self.candidacy.is_listed,
             addresses: addresses(options),
             address_book: options.address_book(),
             auto_join: options.auto_join,

@@ -12,8 +12,16 @@ pub fn is_settled_voter(membership: &Membership, id: RaftId) -> bool {
     !sets.is_empty() && sets.iter().all(|voters| voters.contains(&id))
 }
 
+/// What a controller's settings say about its vote.
+#[derive(Debug, Clone, Copy)]
+pub struct Candidacy {
+    pub auto_join: bool,
+    /// `controller.quorum.voters` names it.
+    pub is_listed: bool,
+}
+
 /// Whether this controller is meant to vote, but that is not committed. False for a mere observer.
-pub fn awaits_vote(raft: &Raft, image: &Image, auto_join: bool) -> bool {
+pub fn awaits_vote(raft: &Raft, image: &Image, candidacy: Candidacy) -> bool {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = metrics.committed_membership_config.membership();
@@ -25,5 +33,8 @@ pub fn awaits_vote(raft: &Raft, image: &Image, auto_join: bool) -> bool {
     let is_copying = committed.get_node(&metrics.id).is_none();
     let node: NodeId = controller_id(metrics.id);
     let replaces_a_voter = committed.voter_ids().any(|voter| controller_id(voter) == node);
-    is_copying || replaces_a_voter || auto_join || is_lost_voter(image, node)
+
+    // A removed voter may stay as an observer, unless the next replaced disk would end the quorum.
+    let is_needed = candidacy.is_listed && committed.voter_ids().count() == 2;
+    is_copying || replaces_a_voter || is_needed || candidacy.auto_join || is_lost_voter(image, node)
 }

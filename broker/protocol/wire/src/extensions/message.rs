@@ -120,6 +120,22 @@ structure! {
 }
 
 structure! {
+    /// Asks for [`HiddenReplicas`]. A tagged field of DescribeCluster requests.
+    HiddenReplicasCheck {
+        /// A broker's id.
+        broker: i32,
+    }
+}
+
+structure! {
+    /// A tagged field of DescribeCluster responses.
+    HiddenReplicas {
+        /// That broker's replicas of the topics that the client may not describe.
+        count: i32,
+    }
+}
+
+structure! {
     /// What a listing of transactions covers. A tagged field of ListTransactions responses.
     ListingCoverage {
         /// Of `__transaction_state`; 0 if it does not exist.
@@ -172,6 +188,8 @@ tagged! {
     QuorumSummary: TAG;
     PeerCheck: TAG + 1;
     PeerReport: TAG + 1;
+    HiddenReplicasCheck: TAG + 2;
+    HiddenReplicas: TAG + 2;
     ListingCoverage: TAG;
     CopyOrigins: TAG;
 }

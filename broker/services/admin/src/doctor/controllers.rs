@@ -130,7 +130,7 @@ fn evaluate(quorum: &[Controller], brokers: usize) -> Vec<Finding> {
             let id = voter.id;
             let lag = voter.lag.map(|lag| format!(" and lacks {lag} record(s)")).unwrap_or_default();
             let remedy = format!(
-                "Start it, or check its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
+                "Start it, or check its log. If it does not come back, replace it: `millrace cluster remove-controller {id}`, then `millrace cluster add-controller`."
             );
             findings.push(Finding::new(Severity::Warning, format!("controller {id} {since}{lag}"), remedy));
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::{Client, name_of};
 
 use super::throttles;
-use crate::brokers::{State, unregistered};
+use crate::brokers::{State, hidden_replicas, unregistered};
 use crate::error::Error;
 use crate::finding::{Finding, Severity};
 use crate::health::Health;
@@ -33,6 +33,8 @@ struct Brokers {
     fenced: Vec<i32>,
     /// Those that have replicas, but are not registered.
     removed: BTreeSet<i32>,
+    /// The fenced brokers' replicas of topics that the user may not describe.
+    hidden: BTreeMap<i32, usize>,
 }
 
 pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Error> {
@@ -60,11 +62,24 @@ pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Err
 
     let ids = |state| cluster.brokers.iter().filter(move |broker| broker.state == state).map(|broker| broker.id);
     let removed = unregistered(client, &cluster.metadata).await?;
-    let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect(), removed };
 
+    let fenced: Vec<i32> = ids(State::Fenced).collect();
+    let mut hidden = BTreeMap::new();
+    for id in &fenced {
+        if let Some(count @ 1..) = hidden_replicas(client, *id).await? {
+            hidden.insert(*id, count);
+        }
+    }
+
+    let brokers = Brokers { working: ids(State::Active).collect(), fenced, removed, hidden };
     let mut findings = findings(&partitions, &brokers);
     findings.extend(throttles::check(client, health).await?);
     Ok(findings)
+}
+
+fn down_with_hidden_replicas(id: i32, count: usize) -> Finding {
+    let what = format!("broker {id} is down with {count} replica(s) of topics that you may not describe");
+    Finding::new(Severity::Warning, what, "Start it, and keep its disks. To check them, get Describe on all topics.")
 }
 
 /// `min.insync.replicas`, capped at the replica count (`Partition.scala`, `effectiveMinIsr`).
@@ -78,9 +93,10 @@ fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     findings.extend(refused(partitions, brokers));
     findings.extend(alone(partitions, brokers));
     findings.extend(strict(partitions));
+    findings.extend(brokers.hidden.iter().map(|(id, count)| down_with_hidden_replicas(*id, *count)));
 
     let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
-    findings.extend(brokers.fenced.iter().filter(|id| !holds(id)).map(|id| {
+    findings.extend(brokers.fenced.iter().filter(|id| !holds(id) && !brokers.hidden.contains_key(id)).map(|id| {
         let what =
             format!("broker {id} is registered but down; it holds no replicas of the topics that you may describe");
         Finding::new(Severity::Warning, what, "Start it, or unregister it if it is gone permanently.")
@@ -278,7 +294,8 @@ mod tests {
 
     #[test]
     fn each_topic_is_lowered_only_to_its_own_isr() {
-        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new() };
+        let brokers =
+            Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new(), hidden: BTreeMap::new() };
         let payments = Partition { topic: "payments".into(), ..partition(1, &[1, 2, 3], &[1, 2], 3) };
         let finding = refused(&[partition(1, &[1, 2, 3], &[1], 2), payments], &brokers).unwrap();
         let expected = "millrace topic alter orders --config min.insync.replicas=1; \
@@ -288,7 +305,8 @@ mod tests {
 
     #[test]
     fn reports_each_fault_once_with_its_cause() {
-        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new() };
+        let brokers =
+            Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new(), hidden: BTreeMap::new() };
         let cases = [
             (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),
             (partition(-1, &[3], &[3], 1), vec!["offline", "replication factor 1"]),

@@ -147,10 +147,23 @@ impl Partition {
             None
         } else if in_sync >= needed {
             Some((Cause::MissingNode, effect))
-        } else if self.replicas.len() > needed {
+        } else if self.replicas.len() > needed.min(self.isr.len()) {
             Some((Cause::MissingReplica, effect))
         } else {
             Some((Cause::NoRedundancy, effect))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outage_is_unavoidable_only_while_all_replicas_are_in_sync() {
+        for (isr, cause) in [(vec![1, 2, 3], Cause::NoRedundancy), (vec![1, 2], Cause::MissingReplica)] {
+            let partition = Partition { name: "t-0".to_owned(), replicas: vec![1, 2, 3], isr, min_isr: Some(3) };
+            assert_eq!(partition.risk(&[1], &BTreeSet::new()), Some((cause, BELOW_MIN_ISR)));
         }
     }
 }

@@ -11,6 +11,7 @@ use millrace_wire::extensions::PeerCheck;
 use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 
+use crate::brokers::hidden_replicas;
 use crate::deadline::Deadline;
 use crate::error::{Error, Exit};
 use crate::health::Health;
@@ -46,9 +47,11 @@ pub async fn check(client: &Client, nodes: &[i32], absent: &BTreeSet<i32>) -> Re
 
     // Before the metadata, so that a new topic does not count as hidden.
     let mut hidden = BTreeSet::new();
+    let mut stopped = nodes.to_vec();
     for broker in client.brokers().await? {
         if nodes.contains(&broker.id) && !view.absent.contains(&broker.id) {
             hidden.extend(hosted_topics(client, &broker).await?);
+            stopped.retain(|id| *id != broker.id);
         }
     }
 
@@ -69,6 +72,14 @@ pub async fn check(client: &Client, nodes: &[i32], absent: &BTreeSet<i32>) -> Re
     if !hidden.is_empty() {
         let what = format!("{} topic(s) were not checked, which needs Describe on them", hidden.len());
         risks.push(Risk { cause: Cause::Unchecked, what });
+    }
+
+    // A stopped broker lists no topics, but may have the only complete replica.
+    for id in stopped {
+        if let Some(count @ 1..) = hidden_replicas(client, id).await? {
+            let what = format!("{count} replica(s) of broker {id} were not checked, which needs Describe on them");
+            risks.push(Risk { cause: Cause::Unchecked, what });
+        }
     }
     Ok(risks)
 }

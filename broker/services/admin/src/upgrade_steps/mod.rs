@@ -1,10 +1,11 @@
 //! Finds the steps of `docs/upgrading.md` that apply to a cluster, and the protections that wait for a feature level.
 
+mod renamed_settings;
 mod table;
 mod usage;
 
 use millrace_client::Client;
-use millrace_metadata::features::{self, MILLRACE_VERSION};
+use millrace_metadata::features::{self, MILLRACE_VERSION, WRITE_ONCE};
 
 use crate::error::Error;
 use crate::features::Levels;
@@ -24,7 +25,7 @@ pub async fn find(client: &Client) -> Result<Vec<Finding>, Error> {
     }
 
     let usage = Usage::fetch(client).await?;
-    let mut findings = Vec::new();
+    let mut findings = if level <= WRITE_ONCE { renamed_settings::find(client).await? } else { Vec::new() };
     for protection in PROTECTIONS.iter().filter(|it| level < it.level && usage.has_all(it.applies_to)) {
         let what = format!("below {MILLRACE_VERSION} {}, {}", protection.level, protection.risk);
         let remedy = "Upgrade all nodes, and raise the level once you no longer need to roll back:";
