@@ -7,7 +7,7 @@ use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::health::{lost_brokers, must_wait};
+use super::health::{is_full, lost_brokers, must_wait};
 use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
@@ -186,12 +186,6 @@ fn is_gone(image: &Image, lost: &[NodeId], broker: NodeId) -> bool {
 fn awaits(partition: &PartitionImage, broker: NodeId) -> bool {
     let stays = partition.replicas.contains(&broker) && !partition.removing.contains(&broker);
     partition.adding.contains(&broker) || (stays && partition.removing.len() > partition.adding.len())
-}
-
-/// Whether all of the broker's directories are full.
-fn is_full(draft: &Draft, broker: NodeId) -> bool {
-    let dirs = draft.image().broker(broker).map_or(&[][..], |broker| &broker.dirs);
-    !dirs.is_empty() && dirs.iter().all(|dir| draft.is_full(dir))
 }
 
 /// The throttle of a running batch is gone if its partitions were offline, or if another operation passed the drain.

@@ -3,8 +3,8 @@
 use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind, OperationState, Placement};
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 
-use crate::Defaults;
 use crate::draft::{indexed, min_isr};
+use crate::{Defaults, Draft};
 
 /// The partitions that a reason names.
 const NAMES_MAX: usize = 10;
@@ -104,6 +104,12 @@ pub(super) fn offline_remainder(image: &Image, operation: &Operation) -> Option<
 
 pub(super) fn has_leader(image: &Image, placement: &Placement) -> bool {
     image.partition(&placement.topic, placement.partition).is_some_and(|partition| partition.has_leader())
+}
+
+/// Whether all of the broker's directories are full.
+pub(super) fn is_full(draft: &Draft, broker: NodeId) -> bool {
+    let dirs = draft.image().broker(broker).map_or(&[][..], |broker| &broker.dirs);
+    !dirs.is_empty() && dirs.iter().all(|dir| draft.is_full(dir))
 }
 
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use millrace_metadata::command::Reassignment;
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, Placement, RebalanceLimits};
-use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_metadata::{ApiError, ErrorCode, Image, NodeId};
 
-use super::health::{has_leader, lost_brokers, must_wait};
+use super::health::{has_leader, is_full, lost_brokers, must_wait};
 use super::{cancel_reassignments, reason_to_yield, throttle};
 use crate::create_topics::validate_assignment;
 use crate::validation::{invalid_request, limit_reached};
@@ -114,7 +114,16 @@ fn start_moves(
     pace: RebalanceLimits,
     defaults: &Defaults,
 ) -> Result<bool, ApiError> {
-    let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_complete(draft.image())).collect();
+    let mut left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_complete(draft.image())).collect();
+
+    // A move to a full broker never completes. It fails the operation once no other is left.
+    let first_blocked = left.iter().find_map(|placement| Some((*placement, full_target(draft, placement)?)));
+    left.retain(|placement| full_target(draft, placement).is_none());
+    if let Some((Placement { topic, partition, .. }, broker)) = first_blocked.filter(|_| left.is_empty()) {
+        let why = format!("{topic}-{partition} cannot move: broker {broker} is full; free some space, and try again");
+        return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, why));
+    }
+
     let (in_progress, waiting): (Vec<&Placement>, Vec<_>) =
         left.into_iter().partition(|at| at.is_in_progress(draft.image()));
     let copying = in_progress.iter().filter(|at| has_leader(draft.image(), at)).count();
@@ -136,6 +145,13 @@ fn start_moves(
     }
 
     Ok(plan.iter().any(|placement| !placement.is_complete(draft.image())))
+}
+
+/// A full broker that has yet to copy the partition.
+fn full_target(draft: &Draft, placement: &Placement) -> Option<NodeId> {
+    let partition = draft.image().partition(&placement.topic, placement.partition)?;
+    let new = placement.replicas.iter().filter(|id| partition.adding.contains(id) || !partition.replicas.contains(id));
+    new.copied().find(|id| is_full(draft, *id))
 }
 
 /// Elects the preferred leaders where possible.

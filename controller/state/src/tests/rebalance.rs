@@ -1,6 +1,6 @@
 //! Rebalance operations: batching, throttling and cancellation.
 
-use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
+use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, IsrChange, NewTopic, Reassignment, TopicRef};
 use millrace_metadata::features::{MILLRACE_VERSION, SAVED_THROTTLES};
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{
@@ -361,4 +361,32 @@ fn automatic_rebalance_keeps_the_rate_of_the_cluster() {
     cluster.advance();
     cluster.advance();
     assert_eq!((moving(&cluster), setting(&cluster, ResourceKind::Broker, "1", key)), (1, None));
+}
+
+#[test]
+fn a_full_target_fails_the_rebalance_after_its_other_moves() {
+    for has_begun in [false, true] {
+        let mut cluster = uneven();
+        let id = cluster.operate(rebalance(vec![placement(0, &[1, 3]), placement(1, &[1, 4])], 1)).unwrap();
+        if has_begun {
+            cluster.advance();
+        }
+
+        let dirs = cluster.image.broker(3).unwrap().dirs.to_vec();
+        cluster.sessions.set_full_dirs(3, &dirs);
+        cluster.advance();
+        let moved = cluster.image.partition("t", 1).unwrap();
+        let epochs = IsrChange {
+            leader_epoch: moved.leader_epoch,
+            partition_epoch: moved.partition_epoch,
+            ..cluster.isr_change("t", &[1, 2, 4])
+        };
+        cluster.alter_partition(1, IsrChange { partition: 1, ..epochs }).unwrap();
+        cluster.advance();
+
+        let failed = cluster.operation(id);
+        assert!(failed.reason.starts_with("t-0 cannot move: broker 3 is full"), "{failed:?}");
+        assert_eq!(cluster.image.partition("t", 1).unwrap().replicas[..], [1, 4]);
+        assert_eq!((moving(&cluster), limits(&cluster)), (0, 0));
+    }
 }
