@@ -109,6 +109,10 @@ pub fn election(
     if completed || next == was.leader || next == NO_NODE || holds(&was.isr) || holds(&was.elr) {
         return Ok(Election::Clean);
     }
+    // So may one that a drained leader adds to the ISR. The checker verifies that it has all committed records.
+    if holds(&is.isr) && is.isr.contains(&was.leader) {
+        return Ok(Election::Clean);
+    }
     // The logs were compared. The checker verifies that the new leader has all committed records.
     let could_compare = was.isr.is_empty() || !was.elr.is_empty() || was_provisional;
     if could_compare && is.unclean_epoch() < is.leader_epoch {
@@ -138,6 +142,19 @@ mod tests {
     use millrace_metadata::record::Nodes;
 
     use super::*;
+
+    #[test]
+    fn a_new_isr_member_may_lead_at_once_only_beside_the_former_leader() {
+        let dirs = [1, 2].map(|number| DirId([number; 16]));
+        let was = PartitionImage { isr: Nodes::from_slice(&[1]), leader: 1, ..PartitionImage::new(&[1, 2], &dirs) };
+
+        for (isr, is_accepted) in [(&[1, 2][..], true), (&[2], false), (&[1], false)] {
+            let is = PartitionImage { isr: Nodes::from_slice(isr), leader: 2, leader_epoch: 1, ..was.clone() };
+            let image = Image::default();
+            let outcome = election((&image, &image), "t", (&was, &is), false);
+            assert_eq!(outcome.ok(), is_accepted.then_some(Election::Clean), "ISR {isr:?}");
+        }
+    }
 
     #[test]
     fn an_unclean_election_needs_the_loss_of_every_disk_of_the_elr() {
