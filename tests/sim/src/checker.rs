@@ -176,7 +176,7 @@ impl Checker {
         let log = self.replicas.get(&(now.leader, tp)).map_or(&[][..], |shadow| &shadow.recs);
         let loser = history.promises.elected(now.leader, log);
         // A drained leader hands over to a follower in the change that adds it to the ISR.
-        let is_handover = now.isr.contains(&then.leader);
+        let is_handover = invariants::is_handover(was, then, now);
         let is_failover = is_handover || then.isr.contains(&now.leader) || then.replicas != now.replicas;
         if is_failover || history.loss_allowed || self.rolled_back.contains(&tp) {
             return Ok(());

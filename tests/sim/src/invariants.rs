@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use millrace_log::PartitionKey;
 use millrace_metadata::config::parse_bool;
+use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImage};
 use millrace_replica::Partition;
 
@@ -110,7 +111,7 @@ pub fn election(
         return Ok(Election::Clean);
     }
     // So may one that a drained leader adds to the ISR. The checker verifies that it has all committed records.
-    if holds(&is.isr) && is.isr.contains(&was.leader) {
+    if is_handover(images.0, was, is) {
         return Ok(Election::Clean);
     }
     // The logs were compared. The checker verifies that the new leader has all committed records.
@@ -126,6 +127,12 @@ pub fn election(
     Err(Violation::new("no unclean election unless it is allowed", format!("{name}: {was:?} → {is:?}")))
 }
 
+/// Whether a drained leader stays in the ISR, and another member leads.
+pub fn is_handover(before: &Image, was: &PartitionImage, is: &PartitionImage) -> bool {
+    let is_drained = before.drained().contains(&ReplicaLocation { broker: was.leader, dir: None });
+    is_drained && is.isr.contains(&was.leader) && is.isr.contains(&is.leader)
+}
+
 /// Whether the election between these images could have chosen the eligible replica on `node`.
 pub fn takes_part((was, is): (&Image, &Image), tp: PartitionKey, node: NodeId) -> bool {
     let Some((then, now)) = was.partition_by_id(tp).zip(is.partition_by_id(tp)) else { return false };
@@ -139,18 +146,23 @@ pub fn takes_part((was, is): (&Image, &Image), tp: PartitionKey, node: NodeId) -
 
 #[cfg(test)]
 mod tests {
+    use millrace_metadata::Record;
     use millrace_metadata::record::Nodes;
 
     use super::*;
 
     #[test]
-    fn a_new_isr_member_may_lead_at_once_only_beside_the_former_leader() {
+    fn a_new_isr_member_may_lead_at_once_only_beside_a_drained_leader() {
         let dirs = [1, 2].map(|number| DirId([number; 16]));
         let was = PartitionImage { isr: Nodes::from_slice(&[1]), leader: 1, ..PartitionImage::new(&[1, 2], &dirs) };
 
-        for (isr, is_accepted) in [(&[1, 2][..], true), (&[2], false), (&[1], false)] {
+        for (isr, drained, is_accepted) in
+            [(&[1, 2][..], true, true), (&[1, 2], false, false), (&[2], true, false), (&[1], true, false)]
+        {
             let is = PartitionImage { isr: Nodes::from_slice(isr), leader: 2, leader_epoch: 1, ..was.clone() };
-            let image = Image::default();
+            let mut image = Image::default();
+            image.apply(&Record::Drained { location: ReplicaLocation { broker: 1, dir: None }, drained });
+
             let outcome = election((&image, &image), "t", (&was, &is), false);
             assert_eq!(outcome.ok(), is_accepted.then_some(Election::Clean), "ISR {isr:?}");
         }
