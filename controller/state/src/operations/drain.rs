@@ -169,10 +169,14 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         }
         Err(error) => {
             stop(draft, &operation.kind, cx.defaults);
-            // Later drains must not wait for a lost broker.
-            mark(draft, ReplicaLocation { broker, dir: None }, drained.contains(&broker));
             operation.state = OperationState::Failed;
             operation.reason = error.message;
+
+            // Later drains must not wait for a lost broker.
+            if drained.contains(&broker) {
+                mark(draft, ReplicaLocation { broker, dir: None }, true);
+                operation.reason += &format!("; if broker {broker} returns, run `millrace broker undrain {broker}`");
+            }
         }
     }
 }
@@ -201,12 +205,25 @@ fn keep_throttled(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet
 /// Throttles exactly these topics.
 fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSet<String>, defaults: &Defaults) {
     let OperationKind::Drain { bytes_per_second, throttled_topics: held, .. } = &mut operation.kind else { return };
-    if *bytes_per_second > 0 {
-        let finished = held.iter().filter(|topic| !topics.contains(*topic));
-        throttle::topics(draft, finished.map(String::as_str), None, defaults);
-        throttle::topics(draft, topics.iter().map(String::as_str), Some(*bytes_per_second), defaults);
-        *held = topics.into_iter().collect();
+    if *bytes_per_second <= 0 {
+        return;
     }
+
+    let finished = held.iter().filter(|topic| !topics.contains(*topic));
+    throttle::replicas(draft, finished.map(String::as_str), false, defaults);
+    throttle::replicas(draft, topics.iter().map(String::as_str), true, defaults);
+
+    match (held.is_empty(), topics.is_empty()) {
+        (true, true) => {}
+        (true, false) => throttle::rates(draft, Some(*bytes_per_second), |_| true, defaults),
+        (false, true) => throttle::rates(draft, None, |_| true, defaults),
+        // A rate that the operator has set during the drain stays.
+        (false, false) => {
+            throttle::resume_rates(draft, *bytes_per_second, true, defaults);
+            throttle::rates(draft, Some(*bytes_per_second), |rate| rate.is_none(), defaults);
+        }
+    }
+    *held = topics.into_iter().collect();
 }
 
 /// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
@@ -280,7 +297,11 @@ fn has_yielded_leadership(partition: &PartitionImage, broker: NodeId) -> bool {
 pub(super) fn remove_throttle(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults) {
     let OperationKind::Drain { location, bytes_per_second: 1.., throttled_topics, .. } = kind else { return };
     match location.dir {
-        None => throttle::topics(draft, throttled_topics.iter().map(String::as_str), None, defaults),
+        None if throttled_topics.is_empty() => {}
+        None => {
+            throttle::replicas(draft, throttled_topics.iter().map(String::as_str), false, defaults);
+            throttle::rates(draft, None, |_| true, defaults);
+        }
         Some(_) => throttle::moves(draft, location.broker, None, defaults),
     }
 }

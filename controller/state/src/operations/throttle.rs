@@ -35,20 +35,6 @@ fn effective_rate<'a>(image: &'a Image, throttle: &Throttle) -> Option<&'a str> 
     throttle.value(image).or_else(|| image.cluster_config()?.get(throttle.key).map(|rate| &**rate))
 }
 
-/// Throttles the reassignments of these topics on every broker. `None` removes the throttle.
-pub(super) fn topics<'a>(
-    draft: &mut Draft,
-    names: impl Iterator<Item = &'a str>,
-    bytes_per_second: Option<i64>,
-    defaults: &Defaults,
-) {
-    let mut names = names.peekable();
-    if names.peek().is_some() && bytes_per_second != Some(0) {
-        replicas(draft, names, bytes_per_second.is_some(), defaults);
-        rates(draft, bytes_per_second, |_| true, defaults);
-    }
-}
-
 /// Sets or restores the rates of each broker. `replaces` gets a rate's present value, and decides whether it changes.
 pub(super) fn rates(
     draft: &mut Draft,

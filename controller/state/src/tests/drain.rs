@@ -381,6 +381,34 @@ fn a_move_is_throttled_again_when_its_source_returns() {
 }
 
 #[test]
+fn a_rate_that_the_operator_sets_during_a_drain_stays() {
+    let mut cluster = Cluster::of(4);
+    for number in 0..25 {
+        cluster.assigned(&format!("t{number}"), &[1, 2]);
+    }
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+
+    let set = |cluster: &mut Cluster, broker: &str, rate: Option<&str>| {
+        let resource = ConfigResource::new(ResourceKind::Broker, broker);
+        cluster.image.apply(&Record::config(resource, RATE, rate.map(str::to_owned)));
+    };
+    set(&mut cluster, "1", Some("9000"));
+    set(&mut cluster, "3", None);
+    catch_up(&mut cluster);
+    cluster.advance();
+    assert_eq!([1, 3, 4].map(|id| rate(&cluster, id).unwrap()), ["9000", "1000", "1000"]);
+
+    for _ in 0..10 {
+        catch_up(&mut cluster);
+        cluster.advance();
+    }
+    assert_eq!(cluster.operation(operation).state, OperationState::Done);
+    assert_eq!([1, 3, 4].map(|id| rate(&cluster, id)), [Some("9000".to_owned()), None, None]);
+}
+
+#[test]
 fn a_broker_that_is_unregistered_during_a_drain_keeps_its_own_rate() {
     let mut cluster = Cluster::of(4);
     cluster.assigned("t", &[1, 2]);
