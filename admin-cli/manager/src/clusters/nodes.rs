@@ -32,6 +32,17 @@ impl Clusters {
         Ok(Some(format!("{} {} {problem}", node.role(), node.id)))
     }
 
+    /// The nodes whose pods Kubernetes is known to see as unready.
+    pub(super) fn unready_pods(&self, cluster: &Cluster) -> Vec<i32> {
+        let mut unready = Vec::new();
+        for node in cluster.all_nodes() {
+            if self.supervisor().status(cluster, node).is_ok_and(|status| status.pod.is_some() && !status.is_ready) {
+                unready.push(node.id);
+            }
+        }
+        unready
+    }
+
     /// The first problem among the nodes; see [`Clusters::probe`].
     pub(super) async fn probe_all(&self, cluster: &Cluster, endpoint: &str) -> Result<Option<String>> {
         let probes = cluster.all_nodes().map(|node| self.probe(cluster, node, endpoint));

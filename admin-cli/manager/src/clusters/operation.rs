@@ -156,6 +156,12 @@ impl Operation {
         self.steps.iter().find(|step| step.is_open())
     }
 
+    /// Moves the restarts of these nodes to the front. Call it before the first step begins.
+    pub fn restart_first(&mut self, nodes: &[i32]) {
+        let is_first = |action| matches!(action, Action::Restart(id) | Action::Resize(id) if nodes.contains(&id));
+        self.steps.sort_by_key(|step| !is_first(step.action));
+    }
+
     /// Whether a step after the current one restarts the node.
     pub fn restarts_later(&self, id: i32) -> bool {
         self.follows(Action::Restart(id)) || self.resizes_later(id)

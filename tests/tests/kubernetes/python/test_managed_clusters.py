@@ -8,6 +8,7 @@ import subprocess
 from test_control_plane import attempt, request, run
 from test_kubernetes_support import (
     CHART,
+    PATIENCE,
     ZONES,
     InstalledManager,
     Ledger,
@@ -263,25 +264,39 @@ def refusals():
 
 
 def resize():
-    """The last broker cannot catch up, as with a full volume, so the disruption budget allows no eviction."""
+    """The last brokers cannot catch up, as with full volumes, so the disruption budget allows no eviction."""
     with kubernetes() as nodes:
         manager = InstalledManager(nodes)
         arn = manager.create("full", subnets=ZONES)
         instance = manager.instance("full")
         client = ["-b", manager.bootstrap(arn)]
-        millrace(*client, "topic", "create", "load", "-c", "follower.replication.throttled.replicas=*")
-        manager.admin("full", "config", "set", "broker", "3", "follower.replication.throttled.rate=1")
+        settings = ["-c", "follower.replication.throttled.replicas=*", "-c", "min.insync.replicas=1"]
+        millrace(*client, "topic", "create", "load", *settings)
+        rate = "follower.replication.throttled.rate"
 
-        last = nodes.pod(f"{instance}-3-0")
-        nodes.failing_pulls.add(last.name)
-        last.container.signal()
-        wait_for("the exit", lambda: not last.container)
-        millrace(*client, "produce", "load", stdin=f"{'x' * 1000}\n" * 8000)
-        nodes.failing_pulls.clear()
-        readiness = f"curl -s -m 5 http://{last.ip}:{last.specs[-1]['readinessProbe']['httpGet']['port']}/readyz"
-        wait_for("the backlog", lambda: "not in sync" in subprocess.getoutput(readiness))
+        def readiness(pod):
+            port = pod.specs[-1]["readinessProbe"]["httpGet"]["port"]
+            return subprocess.getoutput(f"curl -s -m 5 http://{pod.ip}:{port}/readyz")
 
-        manager.update("update_storage", arn, VolumeSizeGB=20)
+        pods = {broker: nodes.pod(f"{instance}-{broker}-0") for broker in (1, 2, 3)}
+        for broker in (2, 3):
+            pod = pods[broker]
+            manager.admin("full", "config", "set", "broker", str(broker), f"{rate}=1")
+            nodes.failing_pulls.add(pod.name)
+            pod.container.signal()
+            wait_for("the exit", lambda pod=pod: not pod.container)
+            millrace(*client, "produce", "load", stdin=f"{'x' * 1000}\n" * 8000)
+            nodes.failing_pulls.clear()
+            wait_for("the backlog", lambda pod=pod: "not in sync" in readiness(pod) and not pod.is_ready)
+
+        operation = manager.begin("update_storage", arn, VolumeSizeGB=20)
+        for broker in (2, 3):
+            pod = pods[broker]
+            wait_for("the larger volume", lambda pod=pod: nodes.pod(pod.name) not in (pod, None), PATIENCE)
+            assert nodes.pod(pods[1].name) is pods[1], "the only complete replica has stopped"
+            manager.admin("full", "config", "unset", "broker", str(broker), rate)
+
+        manager.finish(operation)
         assert {it["status"]["capacity"]["storage"] for it in objects("pvc", instance).values()} == {"20Gi"}
 
 

@@ -207,6 +207,7 @@ fn update_with(
     authorities: BTreeMap<String, String>,
 ) -> Result<Started> {
     let taken = clusters.ports();
+    let unready = clusters.unready_pods(&clusters.store.find(call.label("arn"))?);
     rest::change(&clusters.store, call, |cluster| {
         let name = &cluster.meta.name;
         cluster.meta.check_version(version)?;
@@ -228,6 +229,9 @@ fn update_with(
         cluster.authorities.retain(|arn, _| cluster.spec.client_authentication.authority_arns().contains(arn));
         cluster.authorities.extend(authorities);
         let operation = cluster.begin(kind, target, &[], taken)?;
+
+        // The update may be what these need, such as a larger volume, and the others may not stop without them.
+        cluster.advance(|operation| operation.restart_first(&unready));
         Ok(Started { cluster_arn: Some(cluster.meta.arn.clone()), cluster_operation_arn: Some(operation) })
     })
 }
