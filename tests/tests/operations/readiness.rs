@@ -124,6 +124,35 @@ fn a_broker_that_falls_behind_is_unready_but_one_stays_ready() -> Result<()> {
 }
 
 #[test]
+fn another_broker_is_ready_while_the_exempt_one_rebuilds_its_disk() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 3, 1).set("broker.session.timeout.ms", "60000");
+    let mut cluster = start(plan.set("replica.lag.time.max.ms", "3000"))?;
+    create_on(&mut cluster, TOPIC, &[2, 1])?;
+    write_backlog(&cluster, TOPIC)?;
+    run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
+    run(&cluster, &format!("config set topic {TOPIC} follower.replication.throttled.replicas=*"))?;
+
+    cluster.stop(1)?;
+    empty_disk(&mut cluster, 1)?;
+    cluster.spawn(1)?;
+    wait_for(&mut cluster, 1, "replaced directory")?;
+    cluster.restart(2)?;
+    cluster.restart(3)?;
+
+    for (id, topic, replicas) in [(2, "second", [3, 2]), (3, "third", [2, 3])] {
+        create_on(&mut cluster, topic, &replicas)?;
+        fall_behind(&mut cluster, id, topic)?;
+    }
+    wait_for_output(&mut cluster, "cluster status", "3 under-replicated")?;
+
+    wait_for(&mut cluster, 3, "not in sync")?;
+    wait_ready(&mut cluster, 2)?;
+    assert!(readiness(&cluster, 1)?.contains("replaced directory"));
+    assert!(readiness(&cluster, 3)?.contains("not in sync"));
+    Ok(())
+}
+
+#[test]
 fn a_follower_that_its_peers_cannot_reach_does_not_count() -> Result<()> {
     let mut cluster = start(Plan::split(Peer::Millrace, 3, 1))?;
     create_on(&mut cluster, TOPIC, &[1, 2, 3])?;
@@ -178,6 +207,8 @@ fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
     cluster.wait("the wait", TIMEOUT, |cluster| Ok(cluster.log_texts().contains("for c:1 waits").then_some(())))?;
     assert!([2, 3].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
 
+    wait_for_output(&mut cluster, "operation describe 1", "may not stop: the controller quorum would lose")?;
+
     // The ISR shrinks while the restart waits for the voter.
     cluster.stop(1)?;
     cluster.spawn(101)?;
@@ -187,6 +218,24 @@ fn a_configuration_restarts_no_voter_that_the_majority_needs() -> Result<()> {
     })?;
 
     cluster.spawn(1)?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
+}
+
+#[test]
+fn a_configuration_restarts_no_broker_that_maintenance_needs() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    cluster.create_topic(TOPIC, 1, 3, &[("min.insync.replicas", "2")])?;
+    run(&cluster, "broker maintenance start 1 --wait 60")?;
+
+    run(&cluster, "configuration create c -c memory.limit=300000000")?;
+    run(&cluster, "configuration apply c --no-wait")?;
+    cluster.wait("the wait", TIMEOUT, |cluster| {
+        assert!([2, 3].iter().all(|id| !cluster.log_text(*id).contains("restarting to apply")));
+        let (_, description) = attempt(cluster, 3, "operation describe 1")?;
+        Ok((description.contains("broker 2 may not stop") && description.contains("maintenance")).then_some(()))
+    })?;
+
+    run(&cluster, "broker maintenance stop 1")?;
     wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
 }
 

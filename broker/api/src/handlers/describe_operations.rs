@@ -1,11 +1,11 @@
 //! DescribeOperations (Millrace extension): long-running cluster operations, their progress, and what blocks them.
 
 use std::collections::BTreeMap;
-use std::future::ready;
 
+use millrace_core::Broker;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::features::require_configurations;
-use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
+use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation, StepState};
 use millrace_metadata::{Image, NodeId, PartitionImage};
 use millrace_state::{Defaults, current_operation, wait_reason};
 use millrace_wire::extensions::{
@@ -14,17 +14,30 @@ use millrace_wire::extensions::{
 
 use crate::{Cx, Response};
 
-pub fn handle(
-    cx: Cx,
-    request: DescribeOperationsRequest,
-) -> impl Future<Output = Response<DescribeOperationsResponse>> + Send + 'static {
+pub async fn handle(cx: Cx, request: DescribeOperationsRequest) -> Response<DescribeOperationsResponse> {
     let image = cx.broker.image();
+    let mut operations = match describe(&image, request.id) {
+        Ok(operations) => operations,
+        Err(error) => return Response::Send(failed(error.code, error.message)),
+    };
+
+    for description in operations.iter_mut().filter(|description| description.waits_for.is_none()) {
+        description.waits_for = waiting_restart(&cx.broker, &image, description.id).await;
+    }
+
     let brokers = image.drained().iter().filter(|holder| holder.dir.is_none());
     let drained = brokers.map(|holder| holder.broker).collect();
-    ready(Response::Send(match describe(&image, request.id) {
-        Ok(operations) => DescribeOperationsResponse { operations, drained, ..Default::default() },
-        Err(error) => failed(error.code, error.message),
-    }))
+    Response::Send(DescribeOperationsResponse { operations, drained, ..Default::default() })
+}
+
+/// Why the broker whose turn it is does not restart. Only that broker knows.
+async fn waiting_restart(broker: &Broker, image: &Image, id: i64) -> Option<String> {
+    let operation = image.operations().get(id).filter(|operation| !operation.state.is_finished())?;
+    let step = operation.steps.iter().find(|step| matches!(step.state, StepState::Changing | StepState::Reverting))?;
+    let changing = image.broker(step.broker).filter(|changing| changing.is_active())?.id;
+
+    let why = broker.report_of(changing).await?.restart_waits_for?;
+    Some(format!("broker {changing} may not stop: {why}"))
 }
 
 fn describe(image: &Image, id: i64) -> Result<Vec<OperationDescription>, ApiError> {

@@ -49,8 +49,13 @@ impl Broker {
             share_partitions: Arc::default(),
             response_memory: Arc::new(ResponseMemory::new(response_bytes)),
         };
-        let hooks =
-            ServiceHooks { aws_consumers: parts.aws_consumers, schema_ids: Arc::default(), links: Arc::default() };
+        let hooks = ServiceHooks {
+            aws_consumers: parts.aws_consumers,
+            schema_ids: Arc::default(),
+            links: Arc::default(),
+            readiness: Default::default(),
+            restart_waits_for: watch::Sender::new(None),
+        };
         let id_blocks = ProducerIdBlocks::new(parts.controller.clone(), config.node_id, parts.epoch.clone());
 
         Broker {

@@ -1,4 +1,4 @@
-//! Which nodes this broker reaches. Other brokers and administrators ask for that.
+//! Which nodes this broker reaches, and what holds it back. Other brokers and administrators ask for that.
 
 use std::time::Duration;
 
@@ -25,7 +25,22 @@ impl Broker {
         let (reached, mut unreachable) = futures::join!(probes, self.controller.unreachable_controllers(&nodes));
         unreachable.extend(brokers.iter().zip(reached).filter(|(_, is_reached)| !is_reached).map(|(id, _)| *id));
 
-        PeerReport { broker: self.node_id, unreachable }
+        PeerReport {
+            broker: self.node_id,
+            unreachable,
+            declines_exemption: self.hooks.readiness.get().is_some_and(|readiness| readiness.declines_exemption()),
+            restart_waits_for: self.hooks.restart_waits_for.borrow().clone(),
+        }
+    }
+
+    /// A broker's report on itself. `None` if it does not respond in time, or is of release 0.3.0 or earlier.
+    pub async fn report_of(&self, broker: NodeId) -> Option<PeerReport> {
+        if broker == self.node_id {
+            return Some(self.peer_report(PeerCheck::default()).await);
+        }
+
+        let Ok(Ok(report)) = timeout(PEER_TIMEOUT, self.ask_peer(broker, Vec::new())).await else { return None };
+        report.filter(|report| report.broker == broker)
     }
 
     async fn reaches(&self, broker: NodeId) -> bool {

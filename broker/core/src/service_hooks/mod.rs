@@ -1,13 +1,16 @@
 //! What Kafka's APIs need from the layers above. `server` supplies it.
 
 pub mod aws_consumers;
+pub mod readiness;
 pub mod schema_ids;
 
 use std::sync::{Arc, OnceLock, Weak};
 
 use millrace_link::Links;
+use tokio::sync::watch;
 
 use self::aws_consumers::AwsConsumers;
+use self::readiness::Readiness;
 use self::schema_ids::SchemaIds;
 
 pub struct ServiceHooks {
@@ -16,4 +19,8 @@ pub struct ServiceHooks {
     pub schema_ids: Arc<OnceLock<Weak<dyn SchemaIds>>>,
     /// As `schema_ids`.
     pub links: Arc<OnceLock<Weak<Links>>>,
+    /// Set once the broker serves.
+    pub readiness: OnceLock<Arc<dyn Readiness>>,
+    /// Why the restart for a configuration revision waits.
+    pub restart_waits_for: watch::Sender<Option<String>>,
 }

@@ -22,7 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 enum Step {
     Report,
-    Wait,
+    Wait(String),
     Restart,
 }
 
@@ -35,6 +35,7 @@ pub struct RevisionFollower {
     epoch: watch::Receiver<i64>,
     images: watch::Receiver<Arc<Image>>,
     restart: watch::Sender<bool>,
+    waits_for: watch::Sender<Option<String>>,
 }
 
 impl RevisionFollower {
@@ -54,6 +55,7 @@ impl RevisionFollower {
             epoch: broker.epochs(),
             images: broker.images.clone(),
             restart,
+            waits_for: broker.hooks.restart_waits_for.clone(),
         })
     }
 
@@ -61,13 +63,16 @@ impl RevisionFollower {
     pub async fn run(mut self) {
         loop {
             let image = self.images.borrow_and_update().clone();
-            let done = match self.follow(&image).await {
+            let step = self.follow(&image).await;
+            self.waits_for.send_replace(if let Ok(Step::Wait(why)) = &step { Some(why.clone()) } else { None });
+
+            let done = match step {
                 Ok(Step::Restart) => {
                     self.restart.send_replace(true);
                     return;
                 }
                 Ok(Step::Report) => self.report(&image).await,
-                Ok(Step::Wait) => false,
+                Ok(Step::Wait(_)) => false,
                 Err(error) => {
                     tracing::warn!(%error, "failed to apply the cluster's configuration");
                     false
@@ -118,8 +123,10 @@ impl RevisionFollower {
         }
 
         if let Some(why) = self.wait_reason(image).await {
-            tracing::info!("the restart for {} waits: {why}", display_revision(id));
-            return Ok(Step::Wait);
+            if self.waits_for.borrow().as_ref() != Some(&why) {
+                tracing::info!("the restart for {} waits: {why}", display_revision(id));
+            }
+            return Ok(Step::Wait(why));
         }
 
         tracing::info!("restarting to apply {}", display_revision(id));
@@ -127,7 +134,7 @@ impl RevisionFollower {
         Ok(Step::Restart)
     }
 
-    /// The controller has not checked the voters or the connections, and the ISRs may have shrunk since it assigned
+    /// The controller has not checked the voters, the connections or maintenance mode, and the ISRs may have shrunk since it assigned
     /// the revision.
     async fn wait_reason(&self, image: &Image) -> Option<String> {
         let mut view = view_of_voters(&self.controller).await;
@@ -136,6 +143,7 @@ impl RevisionFollower {
         if image.operations().open().is_some_and(|operation| operation.state == OperationState::Running)
             && let Some(broker) = self.broker.upgrade()
         {
+            view.absent.extend(image.brokers_in_maintenance());
             view.unreachable = unreachable_brokers(&broker).await;
             view.partitions = partitions(image, &self.live);
         }

@@ -11,6 +11,7 @@ use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
 use millrace_core::Broker;
 use millrace_core::broker::PEER_TIMEOUT;
+use millrace_core::service_hooks::readiness::Readiness;
 use millrace_metadata::{Image, NodeId};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
@@ -129,14 +130,17 @@ pub struct BrokerRedundancy {
 
 impl BrokerRedundancy {
     pub fn new(broker: &Arc<Broker>, rebuild: Arc<Rebuild>) -> Arc<BrokerRedundancy> {
-        Arc::new(BrokerRedundancy {
+        let redundancy = Arc::new(BrokerRedundancy {
             broker: Arc::downgrade(broker),
             rollout: Rollout::new(&broker.config),
             rebuild,
             is_reached: watch::Sender::new(false),
             is_checked: Notify::new(),
             was_copying: AtomicBool::new(false),
-        })
+        });
+
+        broker.hooks.readiness.get_or_init(|| redundancy.clone());
+        redundancy
     }
 
     /// Asks the other brokers after each check, until none fails to connect. That can take longer than a check may.
@@ -165,21 +169,26 @@ impl BrokerRedundancy {
 
     async fn evaluate(&self) -> Result<(), NotReady> {
         let broker = self.broker.upgrade().ok_or(NotReady::Stopping)?;
+        self.check_without_exemption(&broker)?;
+
+        let Err(why) = self.check_replicas(&broker).await else { return Ok(()) };
+        if is_exempt(&broker).await { Ok(()) } else { Err(why) }
+    }
+
+    /// The conditions that hold for the exempt broker too.
+    fn check_without_exemption(&self, broker: &Broker) -> Result<(), NotReady> {
         check_vote(&broker.controller)?;
 
-        // No broker is exempt from this, because whoever replaces disks would go on to discard the only complete copy.
+        // Whoever replaces disks would go on to discard the only complete copy.
         if self.rebuild.is_running(&broker.image()) {
             return Err(NotReady::Rebuilding);
         }
 
-        let Err(why) = self.check_replicas(&broker).await else { return Ok(()) };
-
         // Health checks rely on this to report the damage of a single node.
-        if matches!(why, NotReady::Damaged(_)) && self.rollout.delay.is_none() {
-            return Err(why);
+        if self.rollout.delay.is_none() {
+            broker.storage.check().map_err(NotReady::Damaged)?;
         }
-
-        if exempt_broker(&broker.image()) == Some(broker.node_id) { Ok(()) } else { Err(why) }
+        Ok(())
     }
 
     async fn check_replicas(&self, broker: &Broker) -> Result<(), NotReady> {
@@ -205,13 +214,32 @@ impl BrokerRedundancy {
     }
 }
 
-/// One broker stays ready, so that a Service or a load balancer keeps an address: the first that registered, preferably
-/// in sync. A broker that has just restarted and is still copying is therefore exempt only if it is alone.
-fn exempt_broker(image: &Image) -> Option<NodeId> {
-    image
-        .live_brokers()
-        .min_by_key(|broker| (outside_isr(image, broker.id).next().is_some(), broker.epoch))
-        .map(|broker| broker.id)
+impl Readiness for BrokerRedundancy {
+    fn declines_exemption(&self) -> bool {
+        self.broker.upgrade().is_none_or(|broker| self.check_without_exemption(&broker).is_err())
+    }
+}
+
+/// One broker stays ready, so that a Service or a load balancer keeps an address. It is the first of
+/// [`exemption_order`] that does not decline. One that does not respond may be ready, so it keeps its place.
+async fn is_exempt(broker: &Broker) -> bool {
+    for candidate in exemption_order(&broker.image()) {
+        if candidate == broker.node_id {
+            return true;
+        }
+        if !broker.report_of(candidate).await.is_some_and(|report| report.declines_exemption) {
+            return false;
+        }
+    }
+    false
+}
+
+/// The brokers that are in sync come first, and then those that registered first. A broker that has just restarted and
+/// is still copying is therefore the last.
+fn exemption_order(image: &Image) -> Vec<NodeId> {
+    let mut brokers: Vec<_> = image.live_brokers().collect();
+    brokers.sort_by_cached_key(|broker| (outside_isr(image, broker.id).next().is_some(), broker.epoch));
+    brokers.into_iter().map(|broker| broker.id).collect()
 }
 
 /// False if the peer does not respond, or has no report. The ISR covers the connections to it.

@@ -116,6 +116,10 @@ structure! {
         broker: i32,
         /// The nodes of the [`PeerCheck`] that did not respond to it.
         unreachable: Vec<i32>,
+        /// Whether it would be unready even as the broker that is exempt from waiting for its replicas.
+        declines_exemption: bool,
+        /// Why its restart for a configuration revision waits.
+        restart_waits_for: Option<String>,
     }
 }
 

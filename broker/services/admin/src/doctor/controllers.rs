@@ -143,7 +143,7 @@ fn evaluate(quorum: &[Controller], brokers: usize) -> Vec<Finding> {
                 Severity::Warning,
                 format!("controller {id} runs with a new disk, and does not vote"),
                 format!(
-                    "Unless it votes again within seconds, run `millrace cluster remove-controller {id}` and then `millrace cluster add-controller {id}`."
+                    "Unless it votes again within seconds, run `millrace cluster remove-controller {id}` and then `millrace cluster add-controller {id} --address HOST:PORT`."
                 ),
             ));
         }
