@@ -111,7 +111,22 @@ mod full {
 
     #[test]
     fn helm_stops_no_node_that_the_cluster_needs() -> Result<()> {
-        machine()?.python("chart_operations", "rollouts")
+        machine()?.python("chart_operations", "needed_nodes")
+    }
+
+    #[test]
+    fn a_rollout_waits_for_dns_and_for_a_failed_broker() -> Result<()> {
+        machine()?.python("chart_operations", "stale_names")
+    }
+
+    #[test]
+    fn a_rollback_removes_no_broker_with_replicas() -> Result<()> {
+        machine()?.python("chart_operations", "fewer_brokers")
+    }
+
+    #[test]
+    fn a_rollback_waits_until_all_pods_accept_its_certificate() -> Result<()> {
+        machine()?.python("chart_operations", "unfinished_ca_change")
     }
 
     #[test]

@@ -77,7 +77,9 @@ spec:
     {{- if $readsNode }}
     - {{- include "millrace.zoneVolume" $root | nindent 6 }}
     {{- end }}
-    {{- include "millrace.secretVolumes" $root | nindent 4 }}
+    - {{- include "millrace.tlsVolume" $root | nindent 6 }}
+    - name: admin
+      secret: {secretName: {{ include "millrace.adminSecret" $root | quote }}, defaultMode: 0440}
     {{- with include "millrace.furtherVolumes" $root }}{{ trim . | nindent 4 }}{{ end }}
 {{- end }}
 
@@ -101,22 +103,20 @@ envFrom:
 {{- end }}
 {{- end }}
 
-{{- define "millrace.secretVolumes" -}}
-- name: tls
-  {{- if .Values.tls.newCa }}
-  {{- $new := printf "%s-tls-2" (include "millrace.name" .) }}
-  projected:
-    defaultMode: 0440
-    sources:
-      - secret:
-          name: {{ $new }}
-          items: [{key: ca.crt, path: ca.crt}]
-      - secret:
-          name: {{ eq .Values.tls.newCa "use" | ternary $new (include "millrace.tlsSecret" .) }}
-          items: [{key: tls-combined.pem, path: tls-combined.pem}]
-  {{- else }}
-  secret: {secretName: {{ include "millrace.tlsSecret" . | quote }}, defaultMode: 0440}
-  {{- end }}
-- name: admin
-  secret: {secretName: {{ include "millrace.adminSecret" . | quote }}, defaultMode: 0440}
+{{- define "millrace.tlsVolume" -}}
+name: tls
+{{- if .Values.tls.newCa }}
+{{- $new := printf "%s-tls-2" (include "millrace.name" .) }}
+projected:
+  defaultMode: 0440
+  sources:
+    - secret:
+        name: {{ $new }}
+        items: [{key: ca.crt, path: ca.crt}]
+    - secret:
+        name: {{ eq .Values.tls.newCa "use" | ternary $new (include "millrace.tlsSecret" .) }}
+        items: [{key: tls-combined.pem, path: tls-combined.pem}]
+{{- else }}
+secret: {secretName: {{ include "millrace.tlsSecret" . | quote }}, defaultMode: 0440}
+{{- end }}
 {{- end }}

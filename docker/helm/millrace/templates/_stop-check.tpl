@@ -1,13 +1,15 @@
-{{/* Fails if a broker that leaves has replicas, or if the last pods of `roles` may not stop. It has the new pods' image,
-service account and Secrets, so it also fails if one is missing: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
+{{/* Fails if a running node and the new pods reject each other's certificates, if a broker that leaves has replicas, or if
+the last pods of `roles` may not stop. It has the new pods' image, service account and Secrets, so it also fails if one is
+missing: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
 {{- define "millrace.stopCheck" -}}
 {{- $root := .root -}}
 {{- $name := include "millrace.name" $root -}}
-{{- /* The upgrade to `trust` creates the second Secret only after this hook. */ -}}
+{{- $isRollback := eq .hook "pre-rollback" -}}
 {{- $tls := include "millrace.tlsSecret" $root -}}
-{{- if and $root.Values.tls.newCa (or (eq .hook "pre-rollback") (lookup "v1" "Secret" $root.Release.Namespace (printf "%s-2" $tls))) -}}
-{{- $tls = printf "%s-2" $tls -}}
-{{- end -}}
+{{- /* The upgrade to `trust` creates the second Secret only after this hook. */ -}}
+{{- $lacksSecret := and $root.Values.tls.newCa (not $isRollback) (not (lookup "v1" "Secret" $root.Release.Namespace (printf "%s-2" $tls))) -}}
+{{- $settings := toJson (list $root.Values.config $root.Values.brokers.config $root.Values.controllers.config $root.Values.env) -}}
+{{- $hasOwnStores := regexMatch `(?i)("|KAFKA_|brokers[._]|controller[._])ssl[._](key|trust)store` $settings -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -31,15 +33,33 @@ spec:
           command: [sh, -ec]
           args:
             - |
-              {{- if eq .hook "pre-rollback" }}
+              {{- if $isRollback }}
               remedy="Helm now refuses upgrades until you roll back to the revision that 'helm history' shows as deployed"
               trap '[ $? = 0 ] || echo "$remedy" >&2' EXIT
-
-              if [ "{{ $root.Values.tls.newCa }}$NEW_CA" = use ]; then
-                echo "that revision's nodes could not connect to the running ones; first upgrade with tls.newCa=trust and --wait" >&2
-                exit 1
-              fi
               {{- end }}
+              {{- if not $hasOwnStores }}
+
+              # Connects as the new pods will. Whether a node that is down matters is decided below.
+              handshake() {
+                tls=/etc/kafka/secrets/tls
+                result=`unset MILLRACE_COMMAND_CONFIG; millrace api-versions -b "$1" --timeout 3 -X security.protocol=SSL \
+                  -X ssl.keystore.type=PEM -X ssl.keystore.location=$tls/tls-combined.pem \
+                  -X ssl.truststore.type=PEM -X ssl.truststore.location=$tls/ca.crt \
+                  -X ssl.endpoint.identification.algorithm= 2>&1` || true
+                if echo "$result" | grep -q 'Check ssl.truststore.location'; then
+                  echo "$result" >&2
+                  echo "the new pods could not connect to $1; for the generated CA, first upgrade with tls.newCa=trust and --wait" >&2
+                  exit 1
+                fi
+              }
+              {{- range $ordinal := until (int $root.Values.controllers.replicas) }}
+              handshake {{ $name }}-controllers-{{ $ordinal }}.{{ include "millrace.domain" (list $root "controllers") }}:9093
+              {{- end }}
+              {{- range $ordinal := until (int $root.Values.brokers.replicas) }}
+              handshake {{ $name }}-brokers-{{ $ordinal }}.{{ include "millrace.domain" (list $root "brokers") }}:9094
+              {{- end }}
+              {{- end }}
+
               last={{ add 99 (int $root.Values.brokers.replicas) }}
               brokers=`millrace broker list -o name`
               for id in $brokers; do
@@ -50,7 +70,7 @@ spec:
                   exit 1
                 fi
               done
-              {{- if eq .hook "pre-rollback" }}
+              {{- if $isRollback }}
 
               # The rollback of a refused upgrade restarts no pod.
               [ "$PODS" != "{{ .pods }}" ] || exit 0
@@ -75,8 +95,6 @@ spec:
             - {name: MILLRACE_COMMAND_CONFIG, value: /etc/kafka/secrets/admin/admin.properties}
             - name: PODS
               valueFrom: {configMapKeyRef: {name: {{ $name }}-revision, key: pods, optional: true}}
-            - name: NEW_CA
-              valueFrom: {configMapKeyRef: {name: {{ $name }}-revision, key: new-ca, optional: true}}
           {{- with include "millrace.environmentSecret" $root }}{{ . | nindent 10 }}{{ end }}
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{- toYaml $root.Values.controllers.resources | nindent 12 }}
@@ -85,8 +103,12 @@ spec:
             - {name: admin, mountPath: /etc/kafka/secrets/admin, readOnly: true}
             {{- with include "millrace.furtherMounts" $root }}{{ trim . | nindent 12 }}{{ end }}
       volumes:
+        {{- if $lacksSecret }}
         - name: tls
           secret: {secretName: {{ $tls | quote }}, defaultMode: 0440}
+        {{- else }}
+        - {{- include "millrace.tlsVolume" $root | nindent 10 }}
+        {{- end }}
         - name: admin
           secret: {secretName: {{ include "millrace.adminSecret" $root | quote }}, defaultMode: 0440}
         {{- with include "millrace.furtherVolumes" $root }}{{ trim . | nindent 8 }}{{ end }}

@@ -14,7 +14,6 @@ metadata:
   labels: {{- include "millrace.labels" . | nindent 4 }}
 data:
   pods: {{ $pods | quote }}
-  new-ca: {{ .Values.tls.newCa | default "" | quote }}
 ---
 {{- /* This manifest is applied at an unknown time, so it depends on no lookup. */}}
 {{ include "millrace.stopCheck" (dict "root" . "hook" "pre-rollback" "roles" (list "brokers" "controllers") "pods" $pods) }}

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from contextlib import contextmanager
 
 from test_cluster_chart import CHART, NO_DELAY, refused, upgrade
 from test_container import ROOT
@@ -73,22 +74,30 @@ def kcat(*args, tls="events-tls"):
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-def rollouts():
+@contextmanager
+def under_load():
     with kubernetes(nodes_per_zone=1) as nodes:
         release = Release(nodes)
         release.execute("millrace", "topic", "create", "orders", "--partitions", 6)
         ledger = Ledger(SERVERS, "orders", kcat_settings())
         ledger.wait_for_progress()
 
+        yield nodes, release, ledger
+        ledger.check()
+
+
+def needed_nodes():
+    with under_load() as (nodes, release, _):
         first = set(release.pods())
-        pull = attempt("helm", "upgrade", "events", CHART, "--reuse-values", "--set=image.tag=none", "--timeout=5s")
-        assert "drain-check" in pull.stderr, pull
         for name, risk in [("events-brokers-0", "min.insync.replicas"), ("events-controllers-0", "majority")]:
             release.take_down(name)
             refused("drain-check", "image.tag=next")
             assert risk in run("kubectl", "logs", "job/events-drain-check")
             nodes.failing_pulls.clear()
             release.settle()
+
+        pull = attempt("helm", "upgrade", "events", CHART, "--reuse-values", "--set=image.tag=none", "--timeout=5s")
+        assert "drain-check" in pull.stderr, pull
         assert set(release.pods()) == first
 
         # Growing the volumes deletes the StatefulSet, and a broker with a full one may be down.
@@ -113,11 +122,20 @@ def rollouts():
         release.settle()
         assert set(release.pods()) == first
 
-        # A broker fails after the hook has passed.
+
+def stale_names():
+    with under_load() as (nodes, release, ledger):
         nodes.dns_cache_seconds = 10
         second = nodes.pod("events-brokers-1")
         assert upgrade(r"brokers.config.num\.partitions=2").returncode == 0
-        wait_for("the stale name", lambda: "have not reached" in release.readiness("events-brokers-2"))
+
+        def has_stale_name():
+            assert nodes.pod(second.name) is second and not second.kill_at, "the rollout was faster than DNS"
+            return "have not reached" in release.readiness("events-brokers-2")
+
+        wait_for("the stale name", has_stale_name)
+
+        # A broker fails after the hook has passed.
         release.take_down("events-brokers-0")
         wait_for("the rollout to wait", lambda: "node 101 may not stop" in release.readiness("events-brokers-2"))
         ledger.wait_for_progress()
@@ -130,6 +148,9 @@ def rollouts():
         nodes.failing_pulls.clear()
         release.settle()
 
+
+def fewer_brokers():
+    with under_load() as (_, release, _):
         three = release.revision()
         release.upgrade("brokers.replicas=4")
         release.execute("millrace", "topic", "create", "wide", "--partitions", 8)
@@ -141,7 +162,6 @@ def rollouts():
         run("helm", "rollback", "events", three)
         release.settle()
         wait_for("three brokers", lambda: len(release.pods("brokers")) == 3)
-        ledger.check()
 
 
 def old_release():
@@ -249,15 +269,53 @@ def hooks():
         assert "millrace broker drain 101" in run("kubectl", "logs", "job/events-drain-check")
 
 
+def unfinished_ca_change():
+    """A rollback depends on the certificates that the pods have, not on those of the last revision."""
+    with kubernetes(nodes_per_zone=1) as nodes:
+        release = Release(nodes, "--set=controllers.replicas=1,brokers.replicas=1")
+        release.upgrade("tls.newCa=trust")
+        release.upgrade("tls.newCa=use")
+        using = release.revision()
+
+        def refuses_rollback(held, revision):
+            """The pod of the role `held` keeps its certificates during an upgrade to trust."""
+            strategy(held, {"type": "OnDelete", "rollingUpdate": None})
+            other = "brokers" if held == "controllers" else "controllers"
+            assert upgrade("tls.newCa=trust").returncode == 0
+            run("kubectl", "rollout", "status", f"statefulset/events-{other}", f"--timeout={PATIENCE}s")
+
+            deployed = release.revision()
+            assert "drain-check" in attempt("helm", "rollback", "events", revision).stderr
+            assert f"events-{held}-0" in run("kubectl", "logs", "job/events-drain-check")
+
+            run("helm", "rollback", "events", deployed)
+            strategy(held, {"type": "RollingUpdate"})
+            release.settle()
+
+        refuses_rollback("controllers", 1)
+        run("helm", "rollback", "events", 1)
+        release.settle()
+
+        refuses_rollback("brokers", using)
+        run("helm", "rollback", "events", using)
+        release.settle()
+
+
+def strategy(role, value):
+    run("kubectl", "patch", "statefulset", f"events-{role}", "-p", json.dumps({"spec": {"updateStrategy": value}}))
+
+
 def guards():
     """No pod starts, because the image is missing."""
     config = {"log.retention.ms": 2**63 - 1, "super.users": ["User:a", "User:b"]}
+    config |= {"log.retention.bytes": 2**60 + 1, "node.id": 1}
     values = {"config": config, "serviceAccount": "events-brokers", "brokers": {"storage": {"size": "1.2Ti"}}}
     (HOME / "values.json").write_text(json.dumps(values))
 
     with kubernetes(nodes_per_zone=1):
         run("kubectl", "create", "serviceaccount", "events-brokers")
-        run("helm", "install", "events", CHART, "--set=image.tag=none", f"--values={HOME}/values.json")
+        notes = run("helm", "install", "events", CHART, "--set=image.tag=none", f"--values={HOME}/values.json")
+        assert notes.count("WARNING") == 2 and "rounded log.retention.bytes" in notes and "node.id in" in notes
         wait_for("the claims", lambda: len(objects("pvc")) == 6)
         assert upgrade().returncode == 0
 
