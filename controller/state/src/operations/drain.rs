@@ -1,13 +1,15 @@
 //! Drains a broker or one of its log directories, and blocks new replicas there. A broker's replicas are reassigned in
 //! batches. A directory's replicas are moved by their broker, which reads the drained set from the image.
+//!
+//! The steps of a broker's drain are the targets that it has found full. They get no further replica from it.
 
 use std::collections::BTreeSet;
 
 use millrace_metadata::command::Reassignment;
-use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
+use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation, Step, StepState};
 use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::health::{is_full, lost_brokers, must_wait};
+use super::health::{cannot_copy, is_full, lost_brokers, must_wait};
 use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
@@ -139,15 +141,14 @@ pub(super) fn advance(
 }
 
 fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: NodeId, cx: &mut Cx<'_>) {
-    // A move never completes if one of its brokers is lost or its target is full.
-    let image = draft.image().clone();
-    let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
-    let drained = lost_brokers(&image);
-    cancel_reassignments(draft, cx.defaults, |_, _, p| {
-        let lost = p.replicas.iter().any(|id| is_gone(&image, &drained, *id) && !p.removing.contains(id));
-        let is_stuck = p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)));
-        is_stuck || (awaits(p, broker) && drained.contains(&broker))
-    });
+    let drained = lost_brokers(draft.image());
+
+    // The cancellation frees space, so the partition that has filled a disk would otherwise be sent there again.
+    for full in cancel_stuck_moves(draft, broker, &drained, cx.defaults) {
+        if operation.steps.iter().all(|step| step.broker != full) {
+            operation.steps.push(Step { broker: full, state: StepState::Reverted, since_ms: cx.wall_ms });
+        }
+    }
 
     // Wait until the new replicas of the current batch are in sync.
     let copying = indexed(draft.image().topics()).filter(|(_, _, p)| p.removing.contains(&broker) && p.has_leader());
@@ -160,7 +161,7 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
     }
 
-    match start_batch(draft, broker, cx) {
+    match start_batch(draft, broker, &operation.steps, cx) {
         Ok(topics) => {
             if topics.is_none() && leaders::even_out(draft, cx.defaults) {
                 operation.state = OperationState::Done;
@@ -179,6 +180,28 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
             }
         }
     }
+}
+
+/// Cancels the moves of the broker's partitions that await a lost or full replica, whoever started them. Returns the
+/// brokers of the full ones.
+fn cancel_stuck_moves(draft: &mut Draft, broker: NodeId, lost: &[NodeId], defaults: &Defaults) -> BTreeSet<NodeId> {
+    let image = draft.image().clone();
+    let mut partitions = BTreeSet::new();
+    let mut full = BTreeSet::new();
+
+    for (topic, index, p) in indexed(image.topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
+        for id in p.replicas.iter().copied().filter(|id| awaits(p, *id)) {
+            if cannot_copy(draft, p, id) {
+                full.insert(id);
+            } else if !is_gone(&image, lost, id) {
+                continue;
+            }
+            partitions.insert((&*topic.name, index));
+        }
+    }
+
+    cancel_reassignments(draft, defaults, |topic, index, _| partitions.contains(&(topic, index)));
+    full
 }
 
 /// Whether a broker is unregistered or `lost`. Any drain replaces its replicas too.
@@ -227,30 +250,37 @@ fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSe
 }
 
 /// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
-fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, ApiError> {
+fn start_batch(
+    draft: &mut Draft,
+    broker: NodeId,
+    full_targets: &[Step],
+    cx: &mut Cx<'_>,
+) -> Result<Option<BTreeSet<String>>, ApiError> {
     let mut loads = Loads::of(draft.image());
-    loads.exclude(|id| id == broker || is_full(draft, id));
+    loads.exclude(|id| id == broker || is_full(draft, id) || full_targets.iter().any(|step| step.broker == id));
     let lost = lost_brokers(draft.image());
     let mut moves = Vec::new();
     let mut left = false;
     let mut unplaced = None;
 
-    'partitions: for (topic, partition, p) in
-        indexed(draft.image().topics()).filter(|(_, _, p)| p.replicas.contains(&broker))
-    {
+    for (topic, partition, p) in indexed(draft.image().topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
         left = true;
         if p.is_reassigning() || !p.has_leader() {
             continue;
         }
-        let mut target = p.clone();
-        for leaving in p.replicas.iter().filter(|id| **id == broker || is_gone(draft.image(), &lost, **id)) {
-            let Some(replicas) = loads.replace(&target, *leaving, cx.rng) else {
-                unplaced.get_or_insert_with(|| {
-                    format!("{}-{partition} finds no other broker with room for it", topic.name)
-                });
-                continue 'partitions;
-            };
-            target.replicas = replicas.into_iter().collect();
+
+        let Some(replicas) = loads.replace(p, broker, cx.rng) else {
+            unplaced
+                .get_or_insert_with(|| format!("{}-{partition} finds no other broker with room for it", topic.name));
+            continue;
+        };
+
+        // The same move replaces other lost replicas, as far as there are brokers.
+        let mut target = PartitionImage { replicas: replicas.into_iter().collect(), ..p.clone() };
+        for gone in p.replicas.iter().filter(|id| **id != broker && is_gone(draft.image(), &lost, **id)) {
+            if let Some(replicas) = loads.replace(&target, *gone, cx.rng) {
+                target.replicas = replicas.into_iter().collect();
+            }
         }
 
         let replicas = target.replicas.to_vec();

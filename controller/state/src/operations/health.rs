@@ -112,6 +112,12 @@ pub(super) fn is_full(draft: &Draft, broker: NodeId) -> bool {
     !dirs.is_empty() && dirs.iter().all(|dir| draft.is_full(dir))
 }
 
+/// Whether the broker's replica is out of sync, and has no room to catch up.
+pub(super) fn cannot_copy(draft: &Draft, partition: &PartitionImage, broker: NodeId) -> bool {
+    let is_dir_full = partition.dir_of(broker).is_some_and(|dir| draft.is_full(&dir));
+    !partition.isr.contains(&broker) && (is_dir_full || is_full(draft, broker))
+}
+
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
     operation.paused || wait_reason(image, operation, defaults).is_some()
 }

@@ -9,7 +9,7 @@ use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, Placement, RebalanceLimits};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId};
 
-use super::health::{has_leader, is_full, lost_brokers, must_wait};
+use super::health::{cannot_copy, has_leader, lost_brokers, must_wait};
 use super::{cancel_reassignments, reason_to_yield, throttle};
 use crate::create_topics::validate_assignment;
 use crate::validation::{invalid_request, limit_reached};
@@ -147,11 +147,15 @@ fn start_moves(
     Ok(plan.iter().any(|placement| !placement.is_complete(draft.image())))
 }
 
-/// A full broker that has yet to copy the partition.
+/// A full broker that the move awaits: a new replica, or with a lower replication factor any that stays.
 fn full_target(draft: &Draft, placement: &Placement) -> Option<NodeId> {
     let partition = draft.image().partition(&placement.topic, placement.partition)?;
-    let new = placement.replicas.iter().filter(|id| partition.adding.contains(id) || !partition.replicas.contains(id));
-    new.copied().find(|id| is_full(draft, *id))
+    let is_lowered = placement.replicas.len() + partition.adding.len() < partition.replicas.len();
+
+    placement.replicas.iter().copied().find(|id| {
+        let is_awaited = is_lowered || partition.adding.contains(id) || !partition.replicas.contains(id);
+        is_awaited && cannot_copy(draft, partition, *id)
+    })
 }
 
 /// Elects the preferred leaders where possible.

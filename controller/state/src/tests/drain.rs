@@ -310,6 +310,81 @@ fn two_lost_brokers_are_drained_together() {
 }
 
 #[test]
+fn one_spare_broker_replaces_one_of_two_lost_ones() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 2, 3]);
+    cluster.fence(2);
+    cluster.fence(3);
+    let operations = [3, 2].map(|id| cluster.operate(drain(id)).unwrap());
+    for _ in 0..10 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+
+    assert_eq!(cluster.partition("t").isr[..], [1, 4]);
+    assert_eq!(operations.map(|id| cluster.operation(id).state), [OperationState::Done, OperationState::Failed]);
+    assert!(cluster.operation(operations[1]).reason.ends_with("run `millrace broker undrain 2`"));
+}
+
+#[test]
+fn a_drain_cancels_another_tools_move_to_a_full_broker() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 4]);
+    let partitions = vec![Reassignment { topic: "t".to_owned(), partition: 0, replicas: Some(vec![2, 4]) }];
+    cluster.run(&Command::AlterPartitionReassignments { partitions, allow_rf_change: false });
+    let dirs = cluster.image.broker(2).unwrap().dirs.to_vec();
+    cluster.sessions.set_full_dirs(2, &dirs);
+    cluster.fence(4);
+
+    cluster.operate(drain(4)).unwrap();
+    cluster.advance();
+    cluster.advance();
+    assert_eq!((&cluster.partition("t").adding[..], &cluster.partition("t").removing[..]), (&[3][..], &[4][..]));
+}
+
+#[test]
+fn a_move_ends_when_one_directory_of_its_target_fills() {
+    let mut cluster = Cluster::of(3);
+    let dirs = vec![cluster.image.broker(3).unwrap().dirs[0], DirId([9; 16])];
+    cluster.register(BrokerRegistration { dirs: dirs.clone(), ..registration(3, 2) }, false).unwrap();
+    cluster.heartbeat(3, |_| {});
+    cluster.assigned("t", &[1, 2]);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+
+    let partitions = vec![(cluster.image.topic_id("t").unwrap(), 0)];
+    let assignment = vec![DirAssignment { dir: dirs[1], partitions }];
+    cluster.run(&Command::AssignReplicasToDirs { broker: 3, broker_epoch: cluster.epoch(3), dirs: assignment });
+    cluster.sessions.set_full_dirs(3, &dirs[..1]);
+    cluster.advance();
+    assert_eq!(cluster.partition("t").adding[..], [3]);
+
+    cluster.sessions.set_full_dirs(3, &dirs[1..]);
+    cluster.advance();
+    assert_eq!(cluster.operation(operation).state, OperationState::Failed);
+    assert_eq!(cluster.partition("t").replicas[..], [1, 2]);
+}
+
+#[test]
+fn a_partition_that_fills_every_target_tries_each_once() {
+    let mut cluster = Cluster::of(4);
+    cluster.assigned("t", &[1, 2]);
+    let operation = cluster.operate(drain(2)).unwrap();
+    cluster.advance();
+    cluster.advance();
+
+    for _ in 0..2 {
+        let target = cluster.partition("t").adding[0];
+        let dirs = cluster.image.broker(target).unwrap().dirs.to_vec();
+        cluster.sessions.set_full_dirs(target, &dirs);
+        cluster.advance();
+        cluster.sessions.set_full_dirs(target, &[]);
+    }
+    assert_eq!(cluster.operation(operation).state, OperationState::Failed);
+}
+
+#[test]
 fn a_drain_fails_if_its_broker_is_unregistered_with_replicas() {
     let mut cluster = Cluster::of(3);
     cluster.assigned("t", &[1, 2]);

@@ -390,3 +390,19 @@ fn a_full_target_fails_the_rebalance_after_its_other_moves() {
         assert_eq!((moving(&cluster), limits(&cluster)), (0, 0));
     }
 }
+
+#[test]
+fn a_lower_replication_factor_fails_if_a_full_replica_stays() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("t", &[1, 2, 3]);
+    cluster.alter_partition(1, cluster.isr_change("t", &[1, 3])).unwrap();
+    let id = cluster.operate(rebalance(vec![placement(0, &[1, 2])], 1)).unwrap();
+    cluster.advance();
+    assert!(cluster.partition("t").is_reassigning());
+
+    let dirs = cluster.image.broker(2).unwrap().dirs.to_vec();
+    cluster.sessions.set_full_dirs(2, &dirs);
+    cluster.advance();
+    assert!(cluster.operation(id).reason.starts_with("t-0 cannot move: broker 2 is full"));
+    assert_eq!(cluster.partition("t").replicas[..], [1, 2, 3]);
+}
