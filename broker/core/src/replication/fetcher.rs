@@ -266,21 +266,27 @@ impl FetchTask {
         let node = self.replication.node_id;
 
         let mut bytes = 0;
-        for partition in response.partitions.iter().filter(|partition| is_throttled(&image, node, partition)) {
-            bytes += partition.records.len();
-            self.throttled.insert((TopicId(partition.topic_id), partition.index));
+        for partition in response.partitions.iter().filter(|partition| !partition.records.is_empty()) {
+            let key = (TopicId(partition.topic_id), partition.index);
+            if is_throttled(&image, node, key) {
+                bytes += partition.records.len();
+                self.throttled.insert(key);
+            }
         }
         self.replication.throttles.follower.record(bytes, rate, self.replication.clock.monotonic_ms());
     }
 
     /// Pauses the throttled partitions until the rate allows more, while the others keep fetching. The pause is capped
-    /// because the rate may be reconfigured.
+    /// because the rate and the lists of throttled replicas may change.
     fn pause_throttled(&mut self) {
         let now = self.replication.clock.monotonic_ms();
         let rate = self.replication.settings().replication.follower_rate;
         match rate.map_or(0, |rate| self.replication.throttles.follower.wait_ms(rate, now)) {
             0 => self.throttled.clear(),
             wait_ms => {
+                let image = self.replication.images.borrow().clone();
+                self.throttled.retain(|key| is_throttled(&image, self.replication.node_id, *key));
+
                 let until = now + i64::try_from(wait_ms).unwrap_or(i64::MAX).min(THROTTLE_RECHECK_MS);
                 self.fetcher.throttle_until(&self.throttled, until);
             }
@@ -288,14 +294,12 @@ impl FetchTask {
     }
 }
 
-fn is_throttled(image: &Image, node: NodeId, fetched: &FetchedPartition) -> bool {
-    let Some(topic) = image.topic_by_id(&TopicId(fetched.topic_id)) else { return false };
-    if fetched.records.is_empty() {
-        return false;
-    }
+fn is_throttled(image: &Image, node: NodeId, key: Key) -> bool {
+    let (topic_id, index) = key;
+    let Some(topic) = image.topic_by_id(&topic_id) else { return false };
 
-    let in_sync = topic.partition(fetched.index).is_some_and(|partition| partition.isr.contains(&node));
-    !in_sync && throttle::is_throttled_replica(image, &topic.name, FOLLOWER_REPLICAS, fetched.index, node)
+    let in_sync = topic.partition(index).is_some_and(|partition| partition.isr.contains(&node));
+    !in_sync && throttle::is_throttled_replica(image, &topic.name, FOLLOWER_REPLICAS, index, node)
 }
 
 fn code(code: i16) -> ErrorCode {
