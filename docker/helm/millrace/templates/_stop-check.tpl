@@ -9,7 +9,7 @@ missing: (dict "root" $ "hook" "pre-upgrade" "roles" (list "brokers")) */}}
 {{- /* The upgrade to `trust` creates the second Secret only after this hook. */ -}}
 {{- $lacksSecret := and $root.Values.tls.newCa (not $isRollback) (not (lookup "v1" "Secret" $root.Release.Namespace (printf "%s-2" $tls))) -}}
 {{- $settings := toJson (list $root.Values.config $root.Values.brokers.config $root.Values.controllers.config $root.Values.env) -}}
-{{- $hasOwnStores := regexMatch `(?i)("|KAFKA_|brokers[._]|controller[._])ssl[._](key|trust)store` $settings -}}
+{{- $hasOwnStores := regexMatch `(?i)("|KAFKA_|brokers[._]|controller[._])ssl[._](keystore|truststore|endpoint)` $settings -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -52,6 +52,13 @@ spec:
                   exit 1
                 fi
               }
+              {{- range $role := list "brokers" "controllers" }}
+              host={{ $name }}-{{ $role }}-0.{{ include "millrace.domain" (list $root $role) }}
+              if openssl x509 -in /etc/kafka/secrets/tls/tls-combined.pem -noout -checkhost $host | grep -q 'NOT match'; then
+                echo "the new pods' certificate is not for $host; see tls.secret in values.yaml" >&2
+                exit 1
+              fi
+              {{- end }}
               {{- range $ordinal := until (int $root.Values.controllers.replicas) }}
               handshake {{ $name }}-controllers-{{ $ordinal }}.{{ include "millrace.domain" (list $root "controllers") }}:9093
               {{- end }}

@@ -36,7 +36,10 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
 data: {{- toYaml $second | nindent 2 }}
 {{- end }}
-{{- $certificates := printf "ssl.truststore.certificates=%s" ($trusted | replace "\n" "\\n") }}
+{{- $trust := "ssl.truststore.location=/etc/kafka/secrets/tls/ca.crt" }}
+{{- if not .Values.tls.secret }}
+{{- $trust = printf "ssl.truststore.certificates=%s" ($trusted | replace "\n" "\\n") }}
+{{- end }}
 {{- if not .Values.admin.secret }}
 ---
 apiVersion: v1
@@ -48,17 +51,13 @@ metadata:
   annotations: {helm.sh/resource-policy: keep}
 data:
   {{- with lookup "v1" "Secret" .Release.Namespace $admin }}
-  {{- if $.Values.tls.newCa }}
+  {{- if or $.Values.tls.newCa $.Values.tls.secret }}
   {{- $properties := get .data "admin.properties" | b64dec }}
-  {{- $_ := set .data "admin.properties" (regexReplaceAllLiteral "ssl.truststore.certificates=.*" $properties $certificates | b64enc) }}
+  {{- $_ := set .data "admin.properties" (regexReplaceAllLiteral "ssl.truststore.certificates=.*" $properties $trust | b64enc) }}
   {{- end }}
   {{- toYaml .data | nindent 2 }}
   {{- else }}
   {{- $password := randAlphaNum 32 }}
-  {{- $trust := "ssl.truststore.location=/etc/kafka/secrets/tls/ca.crt" }}
-  {{- if not .Values.tls.secret }}
-  {{- $trust = $certificates }}
-  {{- end }}
   {{- $lines := list "security.protocol=SASL_SSL" "ssl.truststore.type=PEM" $trust "sasl.mechanism=SCRAM-SHA-512"
     (printf "sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=\"admin\" password=\"%s\";" $password) }}
   admin.scram: {{ printf "SCRAM-SHA-512=[name=admin,password=%s]" $password | b64enc }}

@@ -245,6 +245,13 @@ def hooks():
         for value in ("secrets={missing}", "environmentSecret=missing", "serviceAccount=missing"):
             done = attempt("helm", "upgrade", "events", CHART, "--reuse-values", f"--set={value}", "--timeout=10s")
             assert "drain-check" in done.stderr, done
+
+        # The chart's CA with the certificate of another host.
+        make = "openssl req -x509 -newkey ed25519 -nodes -keyout - -subj /CN=events -addext subjectAltName=DNS:other"
+        other = subprocess.check_output(make.split(), text=True)
+        create_secret("other", {"ca.crt": secret("events-tls")["ca.crt"], "tls-combined.pem": other})
+        refused("drain-check", "tls.secret=other")
+        assert "certificate is not for events-brokers-0" in run("kubectl", "logs", "job/events-drain-check")
         assert set(release.pods()) == first
 
         release.upgrade("tls.newCa=trust")
@@ -326,6 +333,11 @@ def guards():
         run("kubectl", "delete", "statefulset", "events-brokers", "--cascade=orphan")
         assert upgrade().returncode == 0
         refused("cannot change its class", "brokers.storage.className=other")
+
+        # The hooks must trust the CA that the nodes will have.
+        assert "ssl.truststore.certificates" in secret("events-admin")["admin.properties"]
+        assert upgrade("tls.secret=own").returncode == 0
+        assert "ssl.truststore.location" in secret("events-admin")["admin.properties"]
 
         # A broker that was removed has left a smaller claim.
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}

@@ -294,6 +294,7 @@ def resize():
             pod = pods[broker]
             wait_for("the larger volume", lambda pod=pod: nodes.pod(pod.name) not in (pod, None), PATIENCE)
             assert nodes.pod(pods[1].name) is pods[1], "the only complete replica has stopped"
+            wait_for("its start", lambda pod=pod: "not in sync" in readiness(nodes.pod(pod.name)))
             manager.admin("full", "config", "unset", "broker", str(broker), rate)
 
         manager.finish(operation)
