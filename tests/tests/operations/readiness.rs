@@ -84,14 +84,20 @@ fn an_emptied_controller_is_missing_until_it_votes() -> Result<()> {
     run(&cluster, "cluster can-stop 103").map(drop)
 }
 
+/// A new fetcher copies one response before its throttle applies, and a resumed one until it learns that it left the ISR.
+fn write_long_backlog(cluster: &Cluster, topic: &str) -> Result<()> {
+    (0..8).try_for_each(|_| write_backlog(cluster, topic))
+}
+
 /// Leaves the broker's replica out of the ISR, behind a throttle.
 fn fall_behind(cluster: &mut Cluster, id: i32, topic: &str) -> Result<()> {
     run(cluster, &format!("config set topic {topic} follower.replication.throttled.replicas=* min.insync.replicas=1"))?;
     cluster.pause(id)?;
     cluster
         .wait("a smaller ISR", TIMEOUT, |cluster| Ok((!cluster.leaders(topic)?[0].isr.contains(&id)).then_some(())))?;
-    write_backlog(cluster, topic)?;
-    cluster.resume(id)
+    write_long_backlog(cluster, topic)?;
+    cluster.resume(id)?;
+    cluster.wait("its return", TIMEOUT, |cluster| Ok(cluster.connect(id)?.brokers()?.contains(&id).then_some(())))
 }
 
 #[test]
@@ -128,7 +134,7 @@ fn another_broker_is_ready_while_the_exempt_one_rebuilds_its_disk() -> Result<()
     let plan = Plan::split(Peer::Millrace, 3, 1).set("broker.session.timeout.ms", "60000");
     let mut cluster = start(plan.set("replica.lag.time.max.ms", "3000"))?;
     create_on(&mut cluster, TOPIC, &[2, 1])?;
-    write_backlog(&cluster, TOPIC)?;
+    write_long_backlog(&cluster, TOPIC)?;
     run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
     run(&cluster, &format!("config set topic {TOPIC} follower.replication.throttled.replicas=*"))?;
 
@@ -149,7 +155,39 @@ fn another_broker_is_ready_while_the_exempt_one_rebuilds_its_disk() -> Result<()
     wait_ready(&mut cluster, 2)?;
     assert!(readiness(&cluster, 1)?.contains("replaced directory"));
     assert!(readiness(&cluster, 3)?.contains("not in sync"));
-    Ok(())
+
+    // The rate's debt, which would take hours, ends with the list.
+    run(&cluster, "config unset topic third follower.replication.throttled.replicas")?;
+    wait_ready(&mut cluster, 3)
+}
+
+#[test]
+fn a_restarted_broker_holds_the_rollout_although_only_it_is_in_sync() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 3, 1).set("broker.session.timeout.ms", "60000");
+    let mut cluster = start(plan.set("replica.lag.time.max.ms", "3000").set("readiness.rollout.delay.ms", "0"))?;
+    run(&cluster, "config set cluster follower.replication.throttled.rate=100")?;
+    for id in [1, 2, 3] {
+        wait_ready(&mut cluster, id)?;
+    }
+
+    cluster.stop(3)?;
+    for (id, topic, replicas) in [(1, "first", [2, 1]), (2, "second", [1, 2])] {
+        create_on(&mut cluster, topic, &replicas)?;
+        fall_behind(&mut cluster, id, topic)?;
+    }
+    wait_for_output(&mut cluster, "cluster status", "2 under-replicated")?;
+
+    cluster.spawn(3)?;
+    cluster.wait("the rollout to wait", TIMEOUT, |cluster| {
+        let response = readiness(cluster, 3)?;
+        assert_ne!(response, "ready\n");
+        Ok(response.contains("a rollout must wait").then_some(()))
+    })?;
+
+    cluster.wait("one ready broker", TIMEOUT, |cluster| {
+        let responses = [readiness(cluster, 1)?, readiness(cluster, 2)?];
+        Ok((responses.iter().filter(|it| *it == "ready\n").count() == 1).then_some(()))
+    })
 }
 
 #[test]
@@ -235,8 +273,28 @@ fn a_configuration_restarts_no_broker_that_maintenance_needs() -> Result<()> {
         Ok((description.contains("broker 2 may not stop") && description.contains("maintenance")).then_some(()))
     })?;
 
+    run(&cluster, "operation pause 1")?;
     run(&cluster, "broker maintenance stop 1")?;
-    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#).map(drop)
+    cluster.wait("the pause", TIMEOUT, |cluster| {
+        assert!(!cluster.log_text(2).contains("restarting to apply"));
+        Ok(cluster.log_text(2).contains("waits: the operation is paused").then_some(()))
+    })?;
+
+    run(&cluster, "operation resume 1")?;
+    wait_for_output(&mut cluster, "operation describe 1 -o json", r#""state": "done""#)?;
+
+    // Broker 1 restarts, broker 2 waits, and then broker 1 must wait to go back.
+    run(&cluster, "broker maintenance start 1 --wait 60")?;
+    run(&cluster, "configuration revise c -c memory.limit=310000000")?;
+    run(&cluster, "configuration apply c --no-wait")?;
+    wait_for_output(&mut cluster, "operation describe 2", "broker 2 may not stop")?;
+    run(&cluster, "config set cluster maintenance.brokers=3")?;
+    wait_for_output(&mut cluster, "operation describe 2", "unreachable: broker 3")?;
+    run(&cluster, "operation cancel 2")?;
+    wait_for_output(&mut cluster, "operation describe 2", "broker 1 may not stop")?;
+
+    run(&cluster, "broker maintenance stop 3")?;
+    wait_for_output(&mut cluster, "operation describe 2 -o json", r#""state": "cancelled""#).map(drop)
 }
 
 #[test]
@@ -317,7 +375,7 @@ fn the_check_also_waits_for_its_bootstrap_server() -> Result<()> {
 }
 
 #[test]
-fn a_listed_controller_is_unready_while_only_two_others_vote() -> Result<()> {
+fn a_listed_controller_is_unready_while_fewer_than_three_others_vote() -> Result<()> {
     let mut cluster = start(Plan::split(Peer::Millrace, 1, 3))?;
     run(&cluster, "cluster can-stop 103 --wait 60")?;
     cluster.stop(103)?;
@@ -333,7 +391,12 @@ fn a_listed_controller_is_unready_while_only_two_others_vote() -> Result<()> {
     assert!(readiness(&cluster, 103)?.contains("does not vote"));
 
     run(&cluster, remedy.trim_start_matches("millrace "))?;
-    wait_ready(&mut cluster, 103)
+    wait_ready(&mut cluster, 103)?;
+
+    for id in [103, 102] {
+        run(&cluster, &format!("cluster remove-controller {id} --yes"))?;
+    }
+    wait_for(&mut cluster, 102, "does not vote")
 }
 
 #[test]

@@ -32,7 +32,8 @@ pub async fn handle(cx: Cx, request: DescribeOperationsRequest) -> Response<Desc
 
 /// Why the broker whose turn it is does not restart. Only that broker knows.
 async fn waiting_restart(broker: &Broker, image: &Image, id: i64) -> Option<String> {
-    let operation = image.operations().get(id).filter(|operation| !operation.state.is_finished())?;
+    let operation =
+        image.operations().get(id).filter(|operation| !operation.state.is_finished() && !operation.paused)?;
     let step = operation.steps.iter().find(|step| matches!(step.state, StepState::Changing | StepState::Reverting))?;
     let changing = image.broker(step.broker).filter(|changing| changing.is_active())?.id;
 

@@ -25,10 +25,12 @@ impl Broker {
         let (reached, mut unreachable) = futures::join!(probes, self.controller.unreachable_controllers(&nodes));
         unreachable.extend(brokers.iter().zip(reached).filter(|(_, is_reached)| !is_reached).map(|(id, _)| *id));
 
+        let readiness = self.hooks.readiness.get();
         PeerReport {
             broker: self.node_id,
             unreachable,
-            declines_exemption: self.hooks.readiness.get().is_some_and(|readiness| readiness.declines_exemption()),
+            declines_exemption: readiness.is_some_and(|readiness| readiness.declines_exemption()),
+            holds_rollout: readiness.is_none_or(|readiness| readiness.holds_rollout()),
             restart_waits_for: self.hooks.restart_waits_for.borrow().clone(),
         }
     }

@@ -137,15 +137,20 @@ impl RevisionFollower {
     /// The controller has not checked the voters, the connections or maintenance mode, and the ISRs may have shrunk since it assigned
     /// the revision.
     async fn wait_reason(&self, image: &Image) -> Option<String> {
-        let mut view = view_of_voters(&self.controller).await;
+        let rollout = image.operations().open().filter(|operation| operation.state == OperationState::Running);
+        if rollout.is_some_and(|rollout| rollout.paused) {
+            return Some("the operation is paused".to_owned());
+        }
 
-        // A rollback does not wait for replicas, because the revision that it replaces may keep them out.
-        if image.operations().open().is_some_and(|operation| operation.state == OperationState::Running)
-            && let Some(broker) = self.broker.upgrade()
-        {
-            view.absent.extend(image.brokers_in_maintenance());
+        let mut view = view_of_voters(&self.controller).await;
+        view.absent.extend(image.brokers_in_maintenance());
+        view.partitions = partitions(image, &self.live);
+
+        // A rollback waits neither for replicas nor for connections, which the revision that it replaces may break.
+        if rollout.is_none() {
+            view.partitions.retain(|partition| partition.isr.len() == partition.replicas.len());
+        } else if let Some(broker) = self.broker.upgrade() {
             view.unreachable = unreachable_brokers(&broker).await;
-            view.partitions = partitions(image, &self.live);
         }
         view.wait_reason(self.node_id)
     }

@@ -64,8 +64,13 @@ impl Rollout {
         }
     }
 
+    /// `None` without the setting, and once the rollout has passed this node.
+    fn pending_delay(&self) -> Option<Duration> {
+        self.delay.filter(|_| !self.has_passed.load(Ordering::Relaxed))
+    }
+
     async fn check(&self, controller: &ControllerLink, broker: Option<&Broker>) -> Result<(), NotReady> {
-        let Some(delay) = self.delay.filter(|_| !self.has_passed.load(Ordering::Relaxed)) else { return Ok(()) };
+        let Some(delay) = self.pending_delay() else { return Ok(()) };
         if self.started.elapsed() < delay {
             return Err(NotReady::Delayed);
         }
@@ -218,20 +223,27 @@ impl Readiness for BrokerRedundancy {
     fn declines_exemption(&self) -> bool {
         self.broker.upgrade().is_none_or(|broker| self.check_without_exemption(&broker).is_err())
     }
+
+    fn holds_rollout(&self) -> bool {
+        self.rollout.pending_delay().is_some()
+    }
 }
 
 /// One broker stays ready, so that a Service or a load balancer keeps an address. It is the first of
-/// [`exemption_order`] that does not decline. One that does not respond may be ready, so it keeps its place.
+/// [`exemption_order`] that does not decline, and if possible holds no rollout. One that does not respond may be ready.
 async fn is_exempt(broker: &Broker) -> bool {
+    let mut last_resort = None;
     for candidate in exemption_order(&broker.image()) {
-        if candidate == broker.node_id {
-            return true;
+        let Some(report) = broker.report_of(candidate).await else { return false };
+        if report.declines_exemption {
+            continue;
         }
-        if !broker.report_of(candidate).await.is_some_and(|report| report.declines_exemption) {
-            return false;
+        if !report.holds_rollout {
+            return candidate == broker.node_id;
         }
+        last_resort.get_or_insert(candidate);
     }
-    false
+    last_resort == Some(broker.node_id)
 }
 
 /// The brokers that are in sync come first, and then those that registered first. A broker that has just restarted and

@@ -35,6 +35,6 @@ pub fn awaits_vote(raft: &Raft, image: &Image, candidacy: Candidacy) -> bool {
     let replaces_a_voter = committed.voter_ids().any(|voter| controller_id(voter) == node);
 
     // A removed voter may stay as an observer, unless the next replaced disk would end the quorum.
-    let is_needed = candidacy.is_listed && committed.voter_ids().count() == 2;
+    let is_needed = candidacy.is_listed && committed.voter_ids().count() <= 2;
     is_copying || replaces_a_voter || is_needed || candidacy.auto_join || is_lost_voter(image, node)
 }

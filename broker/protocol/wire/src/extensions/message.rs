@@ -118,6 +118,8 @@ structure! {
         unreachable: Vec<i32>,
         /// Whether it would be unready even as the broker that is exempt from waiting for its replicas.
         declines_exemption: bool,
+        /// Whether a rollout waits for it to become ready.
+        holds_rollout: bool,
         /// Why its restart for a configuration revision waits.
         restart_waits_for: Option<String>,
     }
