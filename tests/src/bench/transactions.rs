@@ -149,7 +149,7 @@ pub(super) fn now_ms() -> i64 {
     std::time::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_millis() as i64)
 }
 
-fn coordinator(cluster: &mut Cluster, id: &'static str) -> Result<i32> {
+pub(super) fn coordinator(cluster: &mut Cluster, id: &'static str) -> Result<i32> {
     let request = FindCoordinatorRequest::default().with_key_type(1).with_key(id.into());
     cluster.wait("a transaction coordinator", TIMEOUT, |cluster| {
         let response = cluster.on_any_broker(|conn| conn.request(3, &request))?;
@@ -158,7 +158,7 @@ fn coordinator(cluster: &mut Cluster, id: &'static str) -> Result<i32> {
 }
 
 /// Commits one record at a time in transaction version 2, and returns the number of commits.
-fn commit_until(cluster: &Cluster, number: i32, end: Instant) -> Result<f64> {
+pub(super) fn commit_until(cluster: &Cluster, number: i32, end: Instant) -> Result<f64> {
     let (mut conn, id) = (cluster.connect(1)?, TransactionalId(number.to_string().into()));
     let init = InitProducerIdRequest::default().with_transactional_id(Some(id.clone()));
     let init = init.with_transaction_timeout_ms(60_000);

@@ -10,9 +10,9 @@ use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
-    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth, kinesis,
-    link, manager, operations, registry, scenarios, share_groups, shared_files, stream_consumers, tiering,
-    transactions, video,
+    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth,
+    idle_partitions, kinesis, link, manager, operations, registry, round_trips, scenarios, share_groups, shared_files,
+    stream_consumers, tiering, transactions, video,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -59,6 +59,8 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&compaction::ROWS)
         .chain(&console::ROWS)
         .chain(&growth::ROWS)
+        .chain(&idle_partitions::ROWS)
+        .chain(&round_trips::ROWS)
         .chain(&transactions::ROWS)
         .chain(&consumer_groups::ROWS)
         .chain(&share_groups::ROWS)

@@ -15,6 +15,7 @@ pub use kafka::{
 mod logs;
 mod node;
 mod ports;
+mod preload;
 pub mod proc;
 mod python;
 pub mod require;
@@ -30,6 +31,7 @@ pub use http_proxy::{HttpFault, HttpProxy, HttpRequest};
 pub use logs::{LogScan, Problem};
 pub use node::{node_modules, playwright};
 pub use ports::free_port;
+pub use preload::preloaded_library;
 pub use python::virtual_environment;
 pub use seaweedfs::SeaweedFs;
 pub use spec::{Peer, Spec};

@@ -6,6 +6,7 @@ pub mod aws;
 mod batch;
 pub mod calls;
 mod codec;
+mod fetch_session;
 mod groups;
 pub mod kinesis;
 mod records;
@@ -19,6 +20,7 @@ pub use acls::AclRule;
 pub use batch::{Batch, Codec, fill, producer_fields, push_keyed_record, push_record, sample_batch};
 pub use calls::{FetchPart, FetchResult, ProducePart, ProduceResult};
 pub use codec::{Reader, Writer};
+pub use fetch_session::FetchSession;
 pub use records::{Record, records};
 
 use std::io::{Read, Write};
