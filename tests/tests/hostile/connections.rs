@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use millrace_tests::harness::{Broker, Peer, Spec, proc, program};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body};
-use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart, fill, frame, key};
+use millrace_tests::raw::{Batch, Conn, FetchPart, ProducePart, fill, frame, key, sample_batch};
 
 use crate::hostile::secured::{Secure, api_versions, assert_serving, secure, secured_spec};
 use crate::hostile::{NO_RETENTION, limited, limited_broker, survives, survives_with};
@@ -79,6 +79,33 @@ fn stalled_consumers_do_not_block_others() {
             assert_eq!((read.error, read.high_watermark), (0, end));
         }
     });
+}
+
+/// The response memory does not count what the kernel has accepted.
+#[test]
+fn a_stalled_consumer_holds_little_kernel_memory() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    let mut conn = Conn::open(broker.port())?;
+    conn.create_and_wait("slow", 1, &[])?;
+    let batch = sample_batch(512 << 10, 1024);
+    for _ in 0..16 {
+        assert_eq!(conn.produce(&ProducePart { topic: "slow", partition: 0, batch: &batch }, -1)?.error, 0);
+    }
+
+    let part = FetchPart { topic: "slow", partition: 0, offset: 0, max_bytes: 8 << 20 };
+    conn.send(key::FETCH, FETCH_VERSION, &fetch_body(&part, 0, 1))?;
+    let client = format!(":{:04X}", conn.stream().local_addr()?.port());
+    let mut last = 0;
+    let queued = proc::wait_for("the send queue to stop growing", Duration::from_secs(60), || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp")?;
+        let mut rows = sockets.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+        let Some(row) = rows.find(|row| row[2].ends_with(&client) && row[3] == "01") else { return Ok(None) };
+
+        let queued = u64::from_str_radix(&row[4][..8], 16)?;
+        Ok((queued > 0 && std::mem::replace(&mut last, queued) == queued).then_some(queued))
+    })?;
+    assert!(queued < 1 << 20, "{queued}");
+    Ok(())
 }
 
 /// The journal rejects writes if it cannot open a file, so connections must not use up all file descriptors.

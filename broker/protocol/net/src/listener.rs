@@ -37,6 +37,9 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Idle time before the kernel sends TCP keepalive probes.
 const KEEPALIVE: Duration = Duration::from_secs(120);
+/// A send buffer that grows holds this much besides the bytes in flight. More would escape the response memory, and make
+/// a slow reader look stalled.
+const KERNEL_UNSENT_BYTES: u32 = 256 << 10;
 
 /// Connections that are still open after this time are abandoned.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1800);
@@ -438,8 +441,9 @@ fn configure_socket(stream: &TcpStream, options: &NetOptions) -> io::Result<Sock
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE))?;
-    if let Some(bytes) = options.send_buffer {
-        socket.set_send_buffer_size(bytes)?;
+    match options.send_buffer {
+        Some(bytes) => socket.set_send_buffer_size(bytes)?,
+        None => socket.set_tcp_notsent_lowat(KERNEL_UNSENT_BYTES)?,
     }
     stream.local_addr()
 }
