@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use millrace_kv::{Kv, KvBatch, StoreError};
 
+use crate::returning_writer::ReturningWriter;
 use crate::stats::StoreStats;
 
 /// Identifies one incarnation of a partition log. A recreated topic gets a new id, so it can never read the old rows.
@@ -182,6 +183,10 @@ pub trait Observer: Send + Sync {
     fn durable(&self, end: i64);
     /// The store is poisoned. Appends above the last `durable` call may or may not be on disk.
     fn failed(&self, error: &StoreError);
+    /// The log's writer, if it waits for `durable` before it appends again.
+    fn returning_writer(&self) -> Option<Arc<ReturningWriter>> {
+        None
+    }
 }
 
 /// One open partition log.

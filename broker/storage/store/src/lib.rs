@@ -19,6 +19,7 @@ mod memory;
 mod offline;
 mod options;
 mod recovery;
+mod returning_writer;
 mod rows;
 mod sst;
 mod stats;
@@ -40,6 +41,7 @@ pub use memory::{MemoryDisk, MemoryStore};
 pub use offline::fuzz_segment;
 pub use offline::{OfflineStore, Salvaged, StoredBatch, StoredLog};
 pub use options::{Expect, StoreOptions};
+pub use returning_writer::ReturningWriter;
 pub use stats::{EngineStats, LATENCY_BUCKETS_US, Latency, StoreStats};
 pub use store::{RocksLogStore, open_log_store};
 

@@ -1,11 +1,14 @@
-//! On a disk with slow syncs, lets the producers that were just acknowledged join the next group.
+//! On a disk with slow syncs, lets the producers and replica fetchers that were just acknowledged join the next group.
 //!
 //! Producers with a limit on requests in flight otherwise split into two sets that take turns: one is synced while the other
 //! waits in the queue. Each request then takes two syncs.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::api::Observer;
 use crate::journal::queue::Queue;
+use crate::returning_writer::ReturningWriter;
 
 /// Below this sync latency, waiting costs more than it saves.
 const MIN_SYNC: Duration = Duration::from_millis(1);
@@ -19,6 +22,8 @@ pub(super) struct CommitDelay {
     /// The number of groups that skip the delay after the next failure.
     backoff: u32,
     skipped: u32,
+    /// The writers that the last group has released.
+    released: Vec<Arc<ReturningWriter>>,
 }
 
 impl CommitDelay {
@@ -26,9 +31,34 @@ impl CommitDelay {
         self.fastest_sync = Some(self.fastest_sync.map_or(time, |fastest| fastest.min(time)));
     }
 
+    fn slow_sync(&self) -> Option<Duration> {
+        self.fastest_sync.filter(|sync| *sync >= MIN_SYNC)
+    }
+
+    /// Call it before the observer learns of a durable group.
+    pub(super) fn release(&mut self, observer: &dyn Observer) {
+        if self.slow_sync().is_some()
+            && let Some(writer) = observer.returning_writer()
+            && !self.released.iter().any(|other| Arc::ptr_eq(other, &writer))
+        {
+            writer.release();
+            self.released.push(writer);
+        }
+    }
+
+    /// Waits for the released writers, and returns whether any was worth it. Most producers of such a node wait for a
+    /// replica and not for this group, so they need no further delay.
+    pub(super) fn wait_for_writers(&mut self) -> bool {
+        let mut has_waited = false;
+        for writer in self.released.drain(..) {
+            has_waited |= writer.wait(self.fastest_sync.unwrap_or_default());
+        }
+        has_waited
+    }
+
     /// The queued bytes to wait for once a group of `bytes` is acknowledged. Call it before that.
     pub(super) fn target(&mut self, queue: &Queue, bytes: u64) -> Option<u64> {
-        self.fastest_sync.filter(|sync| *sync >= MIN_SYNC)?;
+        self.slow_sync()?;
         if self.skipped > 0 {
             self.skipped -= 1;
             return None;

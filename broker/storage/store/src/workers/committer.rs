@@ -58,13 +58,14 @@ impl Committer {
             let written = self.write(&mut writer, &group, &mut delay);
             let target = delay.target(&self.core.queue, group.iter().map(|op| op.body().len() as u64).sum());
             let finished = match written {
-                Ok(StoreState::Running) => self.finish(&mut group, &writer.slots),
+                Ok(StoreState::Running) => self.finish(&mut group, &writer.slots, &mut delay),
                 other => other,
             };
 
             match finished {
                 Ok(StoreState::Running) => {
-                    if let Some(bytes) = target {
+                    let has_waited = delay.wait_for_writers();
+                    if let Some(bytes) = target.filter(|_| !has_waited) {
                         delay.wait(&self.core.queue, bytes.min(limit));
                     }
                 }
@@ -185,7 +186,7 @@ impl Committer {
     }
 
     /// Applies a durable group and notifies observers and waiters.
-    fn finish(&mut self, group: &mut Vec<Op>, slots: &[Slot]) -> std::io::Result<StoreState> {
+    fn finish(&mut self, group: &mut Vec<Op>, slots: &[Slot], delay: &mut CommitDelay) -> std::io::Result<StoreState> {
         let mut ends: HashMap<PlogId, (Arc<Log>, i64)> = HashMap::new();
         let mut waiting = Vec::new();
         let mut roll = false;
@@ -251,7 +252,7 @@ impl Committer {
         }
 
         for (log, end) in ends.into_values() {
-            notify_durable(&log, end);
+            notify_durable(&log, end, delay);
         }
 
         self.core.pool.prepare();
@@ -275,7 +276,7 @@ impl Committer {
     }
 }
 
-fn notify_durable(log: &Log, end: i64) {
+fn notify_durable(log: &Log, end: i64, delay: &mut CommitDelay) {
     let (observer, durable_end) = {
         let state = &mut *log.state.lock();
         if state.deleted {
@@ -288,6 +289,7 @@ fn notify_durable(log: &Log, end: i64) {
     };
 
     if let Some(observer) = observer {
+        delay.release(&*observer);
         observer.durable(durable_end);
     }
 }
