@@ -25,6 +25,7 @@ mod crash;
 mod damage;
 mod decisions;
 mod dynamic_settings;
+mod fetch_sessions;
 mod files;
 mod full_disk;
 mod generated;

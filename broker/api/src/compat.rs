@@ -20,9 +20,24 @@ pub(crate) mod in_authentication {
 }
 
 pub(crate) mod in_delayed_fetch {
+    use millrace_net::ResponseMemory;
+    use millrace_replica::DelayedFetch;
+
+    use crate::delayed_fetch::{Limits, Wait, read_once};
     pub use crate::delayed_fetch::{
         PartitionRead as Item, ReadResult as Found, Requester as Who, record_metrics as count,
     };
+
+    pub async fn read(items: &[Item], limits: Limits, memory: &ResponseMemory) -> Vec<Found> {
+        let mut wait = Wait::start(limits);
+        loop {
+            let results = read_once(items, limits, memory).await;
+            if items.is_empty() || wait.is_over(&results) {
+                return results;
+            }
+            wait.for_more(items, results, DelayedFetch::new(limits.min_bytes)).await;
+        }
+    }
 }
 
 pub(crate) mod in_delegation_tokens {

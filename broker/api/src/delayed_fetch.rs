@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_core::fetch_sessions::PartitionRequest;
+use millrace_core::fetch_sessions::{IdlePartition, PartitionRequest};
 use millrace_metadata::error::ErrorCode;
 use millrace_net::ResponseMemory;
 use millrace_replica::{
@@ -210,35 +210,65 @@ impl ReadResult {
     }
 }
 
-/// Reads all partitions in order. If they return less than `min_bytes` in total, waits for enough data, a partition
-/// state change or the timeout, and reads again.
-pub async fn read(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
-    let started = Instant::now();
-    let mut results = read_once(items, limits, memory).await;
-    while !items.is_empty() && Instant::now() < started + max_wait(&results, limits) && !is_enough(&results, limits) {
-        let bytes: usize = results.iter().map(|result| result.available).sum();
+/// The wait of one fetch for `min_bytes`. Each round creates a [`DelayedFetch`] for `min_bytes`, reads, and then calls
+/// [`Wait::for_more`].
+pub(crate) struct Wait {
+    limits: Limits,
+    started: Instant,
+    has_waited: bool,
+}
+
+impl Wait {
+    pub(crate) fn start(limits: Limits) -> Wait {
+        Wait { limits, started: Instant::now(), has_waited: false }
+    }
+
+    pub(crate) fn is_over(&self, results: &[ReadResult]) -> bool {
+        // Only records of open transactions, and loads for other fetches, can wake a fetch without being readable.
+        if self.has_waited && !is_blocked_by_txn(results, self.limits) && !awaits_remote(results) {
+            return true;
+        }
+        is_enough(results, self.limits) || Instant::now() >= self.started + max_wait(results, self.limits)
+    }
+
+    /// Waits for enough data, a partition state change or the timeout.
+    pub(crate) async fn for_more(
+        &mut self,
+        items: &[PartitionRead],
+        results: Vec<ReadResult>,
+        fetch: Arc<DelayedFetch>,
+    ) {
         // A marker is small, but makes its whole transaction readable.
-        let delayed =
-            DelayedFetch::new(if is_blocked_by_txn(&results, limits) { 1 } else { limits.min_bytes.max(1) - bytes });
+        let found = if is_blocked_by_txn(&results, self.limits) {
+            self.limits.min_bytes.saturating_sub(1)
+        } else {
+            results.iter().map(|result| result.available).sum()
+        };
+        fetch.credit(found as u64);
+
         for (item, result) in items.iter().zip(&results) {
             if let Ok(partition) = &item.partition {
-                partition.watch(&delayed, result.seen);
+                partition.watch(&fetch, result.seen);
             }
         }
 
-        let deadline = started + max_wait(&results, limits);
+        let deadline = self.started + max_wait(&results, self.limits);
         drop(results);
-        let _ = tokio::time::timeout_at(deadline, delayed.woken()).await;
-        drop(delayed);
-        results = read_once(items, limits, memory).await;
+        let _ = tokio::time::timeout_at(deadline, fetch.woken()).await;
+        self.has_waited = true;
+    }
+}
 
-        // Only records of open transactions, and loads for other fetches, can wake a fetch without being readable.
-        if !is_blocked_by_txn(&results, limits) && !awaits_remote(&results) {
-            break;
-        }
+/// The partition, if a consumer's next read would find the same until it changes.
+pub(crate) fn idle<'a>(slot: u32, item: &'a PartitionRead, result: &ReadResult) -> Option<IdlePartition<'a>> {
+    let high_watermark = result.high_watermark;
+    let is_at_end = item.params.offset == high_watermark && result.last_stable_offset == high_watermark;
+    if !is_at_end || result.is_urgent() || result.awaits_remote {
+        return None;
     }
 
-    results
+    let partition = item.partition.as_ref().ok()?;
+    Some(IdlePartition { slot, partition, high_watermark, log_start: result.log_start_offset })
 }
 
 fn max_wait(results: &[ReadResult], limits: Limits) -> Duration {

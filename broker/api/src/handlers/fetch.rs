@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use millrace_core::fetch_sessions::{
     FetchContext, Follower, Outcome, PartitionRequest, SessionRequest, SessionResponse, Target, TargetTopic, Targets,
-    TopicKey,
+    TopicKey, Versions,
 };
 use millrace_core::replication::throttle;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{Image, TopicImage};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
-use millrace_replica::{ChangeFeed, CompletedTxn, Isolation, Partition};
+use millrace_replica::{ChangeFeed, CompletedTxn, DelayedFetch, Isolation, Partition};
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{
     AbortedTransaction, EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint,
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::convert::topic_id;
-use crate::delayed_fetch::{self, Limits, PartitionRead, ReadResult, Requester};
+use crate::delayed_fetch::{self, Limits, PartitionRead, ReadResult, Requester, Wait};
 use crate::{Cx, Response, broker_endpoints, error_codes};
 
 /// First version with topic ids.
@@ -294,25 +294,61 @@ async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> Fetch
         return fetch_for_follower(cx, context, &feed, params).await;
     }
 
-    let targets = context.targets();
-    let acl_version = cx.broker.security.authorizer.version();
-    let mut reads = items(cx, &mut context, &targets, &params);
-    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.fetch.response_memory).await;
-    if cx.broker.security.authorizer.version() != acl_version {
-        // ACLs changed during the wait. Authorize again, so that a revoked permission takes effect.
-        reads = items(cx, &mut context, &targets, &params);
-        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.fetch.response_memory).await;
-    }
-
+    let (targets, reads, mut found) = read_and_wait(cx, &mut context, &params).await;
     if found.iter().any(|found| found.needs_leader_check) {
         found = confirm_leadership(cx, &reads, &params, found).await;
     }
     cx.record_fetch_bytes(found.iter().map(|found| found.bytes).sum());
     delayed_fetch::record_metrics(&reads, &found);
 
+    // Neither the log end nor the progress of a replica in the consumer's rack is reported as a change.
+    if params.limits.isolation != Isolation::LogEnd && params.rack.is_none() {
+        let all = targets.partitions.iter().zip(&reads).zip(&found);
+        context.watch_idle(all.filter_map(|((target, read), found)| delayed_fetch::idle(target.slot, read, found)));
+    }
+
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
     let verdict = context.finish(&cx.broker.fetch.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     respond(cx, verdict, targets, found)
+}
+
+/// Reads the due partitions, and waits for `min_bytes`.
+async fn read_and_wait(
+    cx: &Cx,
+    context: &mut FetchContext,
+    params: &FetchParams,
+) -> (Targets, Vec<PartitionRead>, Vec<ReadResult>) {
+    let authorizer = &cx.broker.security.authorizer;
+    let mut wait = Wait::start(params.limits);
+    let mut targets = Targets::default();
+    let mut reads = Vec::new();
+    let mut authorized_at = None;
+    let mut is_repeated = false;
+
+    loop {
+        let delayed = DelayedFetch::new(params.limits.min_bytes);
+        let acl_version = authorizer.version();
+        if context.is_incremental() || authorized_at != Some(acl_version) {
+            let versions = Versions { metadata_index: cx.broker.image().index, acl_version };
+            let Some(due) = context.due_targets(versions, &delayed) else { return Default::default() };
+            reads = items(cx, context, &due, params);
+            targets = due;
+            authorized_at = Some(acl_version);
+        }
+
+        // A permission that was revoked during the read takes effect too.
+        let found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.fetch.response_memory).await;
+        is_repeated = !is_repeated && authorizer.version() != acl_version;
+        if is_repeated {
+            continue;
+        }
+
+        let has_no_partitions = reads.is_empty() && !context.is_incremental();
+        if has_no_partitions || wait.is_over(&found) {
+            return (targets, reads, found);
+        }
+        wait.for_more(&reads, found, delayed).await;
+    }
 }
 
 /// A consumer whose position is not in the log may have obtained it from a newer leader. An error would make it apply

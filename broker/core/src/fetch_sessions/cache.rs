@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use super::due::DuePartitions;
 use super::partitions::PartitionMap;
 use super::{
     FINAL_EPOCH, FetchContext, Follower, INITIAL_EPOCH, NO_SESSION, Session, SessionError, SessionRequest, State,
@@ -18,12 +19,12 @@ use super::{
 /// Any new session may evict one that has been idle for longer (`min.incremental.fetch.session.eviction.ms` in Kafka).
 pub const EVICTION_MS: i64 = 120_000;
 
-/// How often a follower's fetch reads all partitions, including unchanged ones. That gives the leader the position of
-/// the follower's current incarnation, which Kafka gets from every fetch. It happens several times within the usual
+/// How often a session's fetch reads all partitions, including unchanged ones. That gives the leader the position of
+/// a follower's current incarnation, which Kafka gets from every fetch. It happens several times within the usual
 /// `replica.lag.time.max.ms`.
 const FULL_SCAN_INTERVAL_MS: i64 = 5_000;
 
-/// Limit across all sessions. A cached partition takes about 75 bytes.
+/// Limit across all sessions. A cached partition takes about 80 bytes, and as much again while it is idle.
 pub const MAX_CACHED_PARTITIONS: usize = 2_000_000;
 
 /// All fetch sessions of a broker.
@@ -113,7 +114,8 @@ impl FetchSessions {
         }
 
         let id = cache.new_id();
-        let state = Mutex::new(State { epoch: next_epoch(INITIAL_EPOCH), partitions, last_full_scan_ms: now_ms });
+        let due = if privileged { None } else { Some(DuePartitions::default()) };
+        let state = Mutex::new(State { epoch: next_epoch(INITIAL_EPOCH), partitions, last_full_scan_ms: now_ms, due });
         let session = Arc::new(Session { id, by_topic_id, feed, created_ms: now_ms, state });
         cache.sessions.insert(id, Entry { session, used_ms: now_ms, size: 0 });
         cache.by_last_use.insert((now_ms, id));
@@ -138,11 +140,7 @@ impl Cache {
             return Err(SessionError::NotFound);
         }
 
-        let mut due = Vec::with_capacity(request.partitions.len());
-        for (key, partition, wanted) in &request.partitions {
-            due.push(state.partitions.upsert(key, *partition, *wanted));
-        }
-        state.partitions.remove_all(request.forgotten.iter().map(|(key, partition)| (key, *partition)));
+        let mut due = state.update(request);
         if state.partitions.is_empty() {
             drop(state);
             self.remove(request.id);
@@ -151,9 +149,12 @@ impl Cache {
 
         state.epoch = next_epoch(state.epoch);
         let epoch = state.epoch;
-        if session.feed.is_some() && now_ms - state.last_full_scan_ms >= FULL_SCAN_INTERVAL_MS {
+        if now_ms - state.last_full_scan_ms >= FULL_SCAN_INTERVAL_MS {
             state.last_full_scan_ms = now_ms;
-            due = state.partitions.slots();
+            match &mut state.due {
+                Some(consumers) => consumers.insert_all(),
+                None => due = state.partitions.slots(),
+            }
         }
         drop(state);
         self.touch(request.id, now_ms);
@@ -233,6 +234,27 @@ impl Cache {
                 return id;
             }
         }
+    }
+}
+
+impl State {
+    /// Applies the request's changes, and returns the slots of its partitions.
+    fn update(&mut self, request: &SessionRequest) -> Vec<u32> {
+        let mut slots = Vec::with_capacity(request.partitions.len());
+        for (key, partition, wanted) in &request.partitions {
+            let slot = self.partitions.upsert(key, *partition, *wanted);
+            slots.push(slot);
+            if let Some(due) = &mut self.due {
+                due.insert(slot);
+            }
+        }
+
+        for (key, partition) in &request.forgotten {
+            if let Some((slot, due)) = self.partitions.remove(key, *partition).zip(self.due.as_mut()) {
+                due.forget(slot);
+            }
+        }
+        slots
     }
 }
 

@@ -4,17 +4,20 @@
 //! changes. The cache limits both sessions and total partitions. When it is full, a client gets session id 0 and keeps
 //! sending full requests.
 //!
-//! Lock order: cache, then session. Neither lock is held while partitions are read.
+//! Lock order: cache, session, partition. Neither of the first two is held while partitions are read.
 
 mod cache;
+mod due;
 mod partitions;
 
 use std::sync::Arc;
 
-use millrace_replica::ChangeFeed;
+use millrace_replica::{ChangeFeed, DelayedFetch};
 use parking_lot::Mutex;
 
 pub use cache::FetchSessions;
+use due::DuePartitions;
+pub use due::{IdlePartition, Versions};
 use partitions::NOTHING_SENT;
 pub use partitions::{PartitionMap, PartitionRequest, Target, TargetTopic, Targets, TopicKey};
 
@@ -123,6 +126,8 @@ struct State {
     epoch: i32,
     partitions: PartitionMap,
     last_full_scan_ms: i64,
+    /// Set for a consumer.
+    due: Option<DuePartitions>,
 }
 
 /// Wraps from `i32::MAX` to 1.
@@ -141,6 +146,36 @@ impl FetchContext {
             FetchContext::Sessionless(partitions) | FetchContext::Full { partitions, .. } => partitions.targets(),
             FetchContext::Incremental { session, .. } => session.state.lock().partitions.targets(),
         }
+    }
+
+    /// The partitions that a consumer's request must read, in read order. The bytes that become readable in the others
+    /// count towards `fetch`. `None` if the session has a newer request.
+    pub fn due_targets(&self, versions: Versions, fetch: &Arc<DelayedFetch>) -> Option<Targets> {
+        let FetchContext::Incremental { session, epoch, .. } = self else { return Some(self.targets()) };
+        let State { epoch: current, partitions, due, .. } = &mut *session.state.lock();
+        if current != epoch {
+            return None;
+        }
+
+        Some(match due {
+            Some(due) => due.targets(partitions, versions, fetch),
+            None => partitions.targets(),
+        })
+    }
+
+    /// Leaves these partitions out of [`FetchContext::due_targets`] until they change.
+    pub fn watch_idle<'a>(&self, idle: impl Iterator<Item = IdlePartition<'a>>) {
+        let FetchContext::Incremental { session, epoch, .. } = self else { return };
+        let State { epoch: current, due, .. } = &mut *session.state.lock();
+        if let Some(due) = due.as_mut().filter(|_| current == epoch) {
+            for partition in idle {
+                due.watch(partition);
+            }
+        }
+    }
+
+    pub fn is_incremental(&self) -> bool {
+        matches!(self, FetchContext::Incremental { .. })
     }
 
     /// The change feed of a follower's session. `None` for consumers and sessionless followers.
@@ -233,17 +268,13 @@ impl Session {
         }
 
         let mut included = Vec::with_capacity(outcomes.len());
-        let mut returned_data = Vec::new();
-        for (at, (target, outcome)) in targets.partitions.iter().zip(outcomes).enumerate() {
+        for (target, outcome) in targets.partitions.iter().zip(outcomes) {
             included.push(state.partitions.sent(target.slot).is_none_or(|sent| update_sent(sent, outcome)));
-            if outcome.data {
-                returned_data.push(at);
-            }
-        }
 
-        // Followers are served from the change feed, so the read order does not apply to them.
-        if self.feed.is_none() {
-            state.partitions.move_to_end(&returned_data);
+            // Followers are served from the change feed, so the read order does not apply to them.
+            if outcome.data && self.feed.is_none() {
+                state.partitions.move_to_end(target.slot);
+            }
         }
         SessionResponse { session_id: self.id, error: None, included: Some(included) }
     }

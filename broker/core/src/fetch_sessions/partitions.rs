@@ -1,8 +1,7 @@
 //! The partitions of a fetch, in read order.
 //!
-//! Rows live in a slab, so a slot number is stable for the life of its row. `order` lists the slots in read order, and
-//! `index` maps (topic, partition) to a slot. A partition takes about 75 bytes; a topic name is stored once. Moving the
-//! partitions that returned data to the end (KIP-74) takes one stable pass over `order`.
+//! Rows live in a slab, so a slot number is stable for the life of its row. `index` maps (topic, partition) to a slot,
+//! and each row's `rank` gives the read order (KIP-74). A partition takes about 80 bytes; a topic name is stored once.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -46,6 +45,7 @@ struct Row {
     partition: i32,
     wanted: PartitionRequest,
     sent: Sent,
+    rank: u64,
 }
 
 #[derive(Debug, Clone)]
@@ -90,18 +90,18 @@ pub struct PartitionMap {
     topic_index: HashMap<TopicKey, u32>,
     rows: Vec<Option<Row>>,
     free_rows: Vec<u32>,
-    order: Vec<u32>,
+    next_rank: u64,
     index: HashTable<u32>,
     hasher: DefaultHashBuilder,
 }
 
 impl PartitionMap {
     pub fn len(&self) -> usize {
-        self.order.len()
+        self.index.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.order.is_empty()
+        self.index.is_empty()
     }
 
     /// Appends a partition, or updates its fetch parameters. Returns its slot.
@@ -125,9 +125,10 @@ impl PartitionMap {
                 slot
             }
             Entry::Vacant(vacant) => {
-                let slot = store(rows, &mut self.free_rows, Row { topic, partition, wanted, sent: NOTHING_SENT });
+                let row = Row { topic, partition, wanted, sent: NOTHING_SENT, rank: self.next_rank };
+                let slot = store(rows, &mut self.free_rows, row);
                 vacant.insert(slot);
-                self.order.push(slot);
+                self.next_rank += 1;
                 if let Some(Some(topic)) = self.topics.get_mut(topic as usize) {
                     topic.partitions += 1;
                 }
@@ -138,45 +139,21 @@ impl PartitionMap {
 
     /// Ignores partitions that are not in the map.
     pub fn remove_all<'a>(&mut self, forgotten: impl Iterator<Item = (&'a TopicKey, i32)>) {
-        let mut removed = false;
         for (key, partition) in forgotten {
-            removed |= self.take(key, partition);
-        }
-        if removed {
-            let rows = &self.rows;
-            self.order.retain(|slot| row(rows, *slot).is_some());
-            // Slots can be reused only now that `order` no longer lists them.
-            self.free_rows.clear();
-            self.free_rows.extend((0..).zip(rows).filter(|(_, row)| row.is_none()).map(|(slot, _)| slot));
+            self.remove(key, partition);
         }
     }
 
     /// Copies all partitions, in read order.
     pub fn targets(&self) -> Targets {
-        let mut renumbered = vec![u32::MAX; self.topics.len()];
-        let mut topics = Vec::with_capacity(self.topic_index.len());
-        for (slot, topic) in self.topics.iter().enumerate() {
-            if let Some(topic) = topic {
-                renumbered[slot] = topics.len() as u32;
-                topics.push(TargetTopic { key: topic.key.clone(), known_name: topic.name.clone() });
-            }
-        }
-
-        let mut partitions = Vec::with_capacity(self.order.len());
-        for slot in &self.order {
-            if let Some(row) = row(&self.rows, *slot) {
-                let topic = renumbered[row.topic as usize];
-                partitions.push(row.target(*slot, topic));
-            }
-        }
-        Targets { topics, partitions }
+        self.targets_of(&self.slots())
     }
 
     /// Copies the partitions in `slots`, in that order, and skips empty slots. The cost does not depend on the size of
     /// the map.
     pub(crate) fn targets_of(&self, slots: &[u32]) -> Targets {
         let mut renumbered: HashMap<u32, u32> = HashMap::new();
-        let mut targets = Targets::default();
+        let mut targets = Targets { topics: Vec::new(), partitions: Vec::with_capacity(slots.len()) };
         for slot in slots {
             let Some(row) = row(&self.rows, *slot) else { continue };
             let Some(Some(topic)) = self.topics.get(row.topic as usize) else { continue };
@@ -192,7 +169,14 @@ impl PartitionMap {
 
     /// All slots, in read order.
     pub(crate) fn slots(&self) -> Vec<u32> {
-        self.order.clone()
+        self.in_read_order(0..self.rows.len() as u32)
+    }
+
+    /// Sorts these slots, and skips empty ones.
+    pub(crate) fn in_read_order(&self, slots: impl Iterator<Item = u32>) -> Vec<u32> {
+        let mut ranked: Vec<(u64, u32)> = slots.filter_map(|slot| Some((row(&self.rows, slot)?.rank, slot))).collect();
+        ranked.sort_unstable();
+        ranked.into_iter().map(|(_, slot)| slot).collect()
     }
 
     /// Caches the name that a topic id resolved to.
@@ -209,25 +193,12 @@ impl PartitionMap {
         self.rows.get_mut(slot as usize)?.as_mut().map(|row| &mut row.sent)
     }
 
-    /// Moves the partitions at `positions`, which must ascend, to the end of the read order.
-    pub(crate) fn move_to_end(&mut self, positions: &[usize]) {
-        if positions.is_empty() || positions.len() == self.order.len() {
-            return;
+    /// Moves a partition to the end of the read order.
+    pub(crate) fn move_to_end(&mut self, slot: u32) {
+        if let Some(Some(row)) = self.rows.get_mut(slot as usize) {
+            row.rank = self.next_rank;
+            self.next_rank += 1;
         }
-
-        let mut moved = Vec::with_capacity(positions.len());
-        let mut next = positions.iter().peekable();
-        let mut at = 0;
-        self.order.retain(|slot| {
-            let hit = next.next_if(|p| **p == at).is_some();
-            at += 1;
-            if hit {
-                moved.push(*slot);
-            }
-            !hit
-        });
-
-        self.order.append(&mut moved);
     }
 
     fn topic_slot(&mut self, key: &TopicKey) -> u32 {
@@ -240,20 +211,17 @@ impl PartitionMap {
         slot
     }
 
-    fn take(&mut self, key: &TopicKey, partition: i32) -> bool {
-        let Some(topic) = self.topic_index.get(key).copied() else {
-            return false;
-        };
-
+    /// Returns the slot that the partition had.
+    pub(crate) fn remove(&mut self, key: &TopicKey, partition: i32) -> Option<u32> {
+        let topic = *self.topic_index.get(key)?;
         let hash = self.hasher.hash_one((topic, partition));
         let rows = &self.rows;
-        let Ok(found) = self.index.find_entry(hash, |slot| row_key(rows, *slot) == Some((topic, partition))) else {
-            return false;
-        };
+        let found = self.index.find_entry(hash, |slot| row_key(rows, *slot) == Some((topic, partition))).ok()?;
 
         let (slot, _) = found.remove();
         if let Some(row) = self.rows.get_mut(slot as usize) {
             *row = None;
+            self.free_rows.push(slot);
         }
 
         if let Some(Some(entry)) = self.topics.get_mut(topic as usize) {
@@ -265,7 +233,7 @@ impl PartitionMap {
             }
         }
 
-        true
+        Some(slot)
     }
 }
 
@@ -349,7 +317,10 @@ mod tests {
                     }
                     Op::Move(mask) => {
                         let hits: Vec<usize> = (0..model.len()).filter(|i| mask[*i]).collect();
-                        partitions.move_to_end(&hits);
+                        let slots = partitions.slots();
+                        for i in &hits {
+                            partitions.move_to_end(slots[*i]);
+                        }
                         let mut moved = Vec::new();
                         for i in hits.iter().rev() {
                             moved.push(model.remove(*i));

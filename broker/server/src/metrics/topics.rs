@@ -47,13 +47,13 @@ const SERIES: [(Series, Series, Value); 7] = [
     (
         traffic(
             "millrace_fetch_requests_total",
-            "Consumer fetches, counted per partition.",
+            "Consumer fetches, counted per partition read. A session skips idle ones for up to 5 s.",
             "TotalFetchRequestsPerSec",
         )
         .at(Level::PerBroker),
         traffic(
             "millrace_topic_fetch_requests_total",
-            "Consumer fetches of a topic, counted per partition.",
+            "Consumer fetches of a topic, counted per partition read. A session skips idle ones for up to 5 s.",
             "TotalFetchRequestsPerSec",
         )
         .at(Level::PerTopicPerBroker),

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use millrace_log::PartitionKey;
 use millrace_metadata::{ErrorCode, NodeId};
-use millrace_store::PlogId;
+use millrace_store::{PlogId, ReturningWriter};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -41,6 +41,7 @@ pub struct Fetcher {
     shared: Arc<Shared>,
     inner: Mutex<Inner>,
     assigned: Notify,
+    writer: Arc<ReturningWriter>,
 }
 
 #[derive(Default)]
@@ -162,7 +163,7 @@ impl Inner {
 impl Fetcher {
     pub(crate) fn new(leader: NodeId, id: usize, shared: Arc<Shared>) -> Fetcher {
         let inner = Mutex::new(Inner { full: true, ..Inner::default() });
-        Fetcher { leader, id, shared, inner, assigned: Notify::new() }
+        Fetcher { leader, id, shared, inner, assigned: Notify::new(), writer: Arc::default() }
     }
 
     /// The broker that this fetcher fetches from.
@@ -186,6 +187,8 @@ impl Fetcher {
 
     /// Follows `partition` at `leader_epoch` from `end` on.
     pub(crate) fn assign(&self, partition: Arc<Partition>, leader_epoch: i32, end: FollowerEnd, mode: FetchMode) {
+        partition.progress().set_fetcher(self.writer.clone());
+
         let key = partition.key();
         let mut inner = self.inner.lock();
         inner.remove(&key);
@@ -377,13 +380,18 @@ impl Fetcher {
             let Some((partition, leader_epoch, mut mode)) = self.partition_in_session(&key) else {
                 continue;
             };
-            if response.log_start > partition.local_start_offset() {
+            let deletes = response.log_start > partition.local_start_offset();
+            if deletes {
                 let dir = partition.log_dir();
                 trimmed_dirs.insert(dir.id(), dir);
             }
             let outcome = mode.apply(&partition, leader_epoch, response);
+            if deletes {
+                partition.progress().log_start_moved();
+            }
             self.record_outcome(now_ms, key, leader_epoch, mode, outcome);
         }
+        self.writer.has_returned();
 
         // The next request confirms the new log start offsets. The replicas of a failed or full disk leave the ISR.
         for dir in trimmed_dirs.into_values() {

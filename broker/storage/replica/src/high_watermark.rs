@@ -2,18 +2,19 @@
 //! store's committer thread calls this code, so nothing here blocks.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 
 use millrace_log::{LogDir, PartitionLog};
 use millrace_metadata::NodeId;
-use millrace_store::{Observer, StoreError};
+use millrace_store::{Observer, ReturningWriter, StoreError};
 use parking_lot::Mutex;
 
 use crate::change_feed::Change;
 use crate::error::CommitError;
+use crate::idle_partitions::IdleWatch;
 use crate::isr::{FollowerPosition, InvalidFollower, IsrContext, IsrTracker, LeaderOffsets};
-use crate::purgatory::{CommitWait, DelayedFetch};
+use crate::purgatory::{CommitWait, DelayedFetch, Watchers};
 use crate::shared::Brokers;
 use crate::state::PartitionState;
 
@@ -73,6 +74,8 @@ struct State {
     failure: Option<Box<StoreError>>,
     /// Set only on a leader that has followers.
     tracker: Option<Box<IsrTracker>>,
+    /// The fetcher that the partition was last assigned to.
+    fetcher: Option<Arc<ReturningWriter>>,
     /// Allocated by the first append or wait, so thousands of idle partitions stay small.
     queues: Option<Box<Queues>>,
 }
@@ -114,9 +117,8 @@ struct Queues {
     committed: VecDeque<(i64, Arc<CommitWait>)>,
     /// DeleteRecords waits by the log start offset that all live replicas must reach, ascending.
     delete_records: VecDeque<(i64, Arc<CommitWait>)>,
-    watchers: Vec<Weak<DelayedFetch>>,
-    /// Length of `watchers` at which dropped fetches are purged.
-    sweep_at: usize,
+    fetches: Watchers<DelayedFetch>,
+    idle_sessions: Watchers<IdleWatch>,
 }
 
 impl Queues {
@@ -257,6 +259,10 @@ impl Progress {
         });
     }
 
+    pub(crate) fn set_fetcher(&self, fetcher: Arc<ReturningWriter>) {
+        self.state.lock().fetcher = Some(fetcher);
+    }
+
     pub(crate) fn role(&self) -> Role {
         self.state.lock().role
     }
@@ -281,8 +287,11 @@ impl Progress {
             completions.commits.push((wait, Err(error)));
         }
         completions.run();
-        for w in queues.watchers.iter().filter_map(Weak::upgrade) {
-            w.fire();
+        for fetch in queues.fetches.into_live() {
+            fetch.fire();
+        }
+        for watch in queues.idle_sessions.into_live() {
+            watch.interrupt();
         }
     }
 
@@ -350,6 +359,7 @@ impl Progress {
         if let Some(queues) = &mut state.queues {
             queues.uncommitted.retain(|(to, _)| *to <= end);
         }
+        self.credit(&mut state, 0);
     }
 
     /// Adopts the leader's high watermark, capped at the local log end offset `end`. Never lowers it.
@@ -443,9 +453,11 @@ impl Progress {
         self.credit(&mut self.state.lock(), i32::MAX.unsigned_abs().into());
     }
 
-    /// Notifies followers of a new log start offset.
+    /// Notifies fetch sessions of a new log start offset.
     pub(crate) fn log_start_moved(&self) {
-        self.state.lock().notify(Change::Watermark);
+        let mut state = self.state.lock();
+        state.notify(Change::Watermark);
+        self.credit(&mut state, 0);
     }
 
     /// Advances the high watermark to the smallest durable end offset in the ISR. It does not advance while the ISR is
@@ -502,24 +514,29 @@ impl Progress {
         }
     }
 
-    /// Credits `bytes` to the delayed fetches, and removes those that have woken or been dropped.
+    /// Reports a change that made `bytes` readable, and removes the watchers that have woken or been dropped.
     fn credit(&self, state: &mut State, bytes: u64) {
-        if bytes == 0 {
-            return;
-        }
-
         self.readable.fetch_add(bytes, Ordering::AcqRel);
         let Some(queues) = &mut state.queues else {
             return;
         };
 
-        queues.watchers.retain(|watcher| {
-            let Some(watcher) = watcher.upgrade() else {
-                return false;
-            };
-            watcher.credit(bytes);
-            !watcher.has_fired()
-        });
+        queues.idle_sessions.notify(|watch| watch.changed(bytes));
+        if bytes > 0 {
+            queues.fetches.notify(|fetch| {
+                fetch.credit(bytes);
+                !fetch.has_fired()
+            });
+        }
+    }
+
+    /// The caller must check afterwards for changes since its read.
+    pub(crate) fn watch_idle(&self, watch: &Arc<IdleWatch>) {
+        let mut state = self.state.lock();
+        if state.failure.is_some() || state.role == Role::Idle {
+            return watch.interrupt();
+        }
+        state.queues().idle_sessions.push(watch);
     }
 
     /// Registers a delayed fetch that read the partition when [`Progress::readable`] was `seen`.
@@ -530,13 +547,7 @@ impl Progress {
             return waiter.fire();
         }
 
-        let queues = state.queues();
-        if queues.watchers.len() >= queues.sweep_at {
-            queues.watchers.retain(|w| w.strong_count() > 0);
-            queues.sweep_at = queues.watchers.len() * 2 + 4;
-        }
-        queues.watchers.push(Arc::downgrade(waiter));
-
+        state.queues().fetches.push(waiter);
         let missed = self.readable().saturating_sub(seen);
         drop(state);
         if missed > 0 {
@@ -639,5 +650,10 @@ impl Observer for LogObserver {
         if self.active.load(Ordering::Acquire) {
             self.progress.fail(error);
         }
+    }
+
+    fn returning_writer(&self) -> Option<Arc<ReturningWriter>> {
+        let state = self.progress.state.lock();
+        if state.role == Role::Following && self.active.load(Ordering::Acquire) { state.fetcher.clone() } else { None }
     }
 }

@@ -22,6 +22,7 @@ mod fetcher_manager;
 mod first_copy;
 mod follower;
 mod high_watermark;
+mod idle_partitions;
 mod isr;
 mod list_offsets;
 mod log_dirs;
@@ -59,6 +60,7 @@ pub use fetch_messages::{ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, Re
 pub use fetcher::Fetcher;
 pub use fetcher_manager::FetcherManager;
 pub use follower::{FollowError, FollowerEnd, LeaderData};
+pub use idle_partitions::{IdlePartitions, IdleWatch};
 pub use isr::ReadReplica;
 pub use list_offsets::{ListedOffset, OffsetQuery, OffsetSpec};
 pub use log_dirs::{DRAIN_RESERVE_PERCENT, DirReport, ReplicaReport};

@@ -16,6 +16,7 @@ use parking_lot::{RwLock, RwLockReadGuard};
 
 use crate::error::{AppendError, CommitError, ReadError};
 use crate::high_watermark::{AckLevel, LogObserver, Progress, Role};
+use crate::idle_partitions::{IdlePartitions, IdleWatch};
 use crate::isr::ReadReplica;
 use crate::purgatory::{Accepted, Acknowledgement, DelayedFetch};
 use crate::shared::Shared;
@@ -481,6 +482,22 @@ impl Partition {
     /// storage failure also wakes it.
     pub fn watch(&self, waiter: &Arc<DelayedFetch>, seen: u64) {
         self.progress.watch(waiter, seen);
+    }
+
+    /// Reports the next change to a fetch session, whose read found nothing but these offsets.
+    pub fn watch_idle(
+        &self,
+        session: &Arc<IdlePartitions>,
+        slot: u32,
+        high_watermark: i64,
+        log_start: i64,
+    ) -> Arc<IdleWatch> {
+        let watch = IdleWatch::new(session.clone(), slot);
+        self.progress.watch_idle(&watch);
+        if self.high_watermark() != high_watermark || self.log_start_offset() != log_start {
+            watch.changed(0);
+        }
+        watch
     }
 
     /// In-sync followers that can serve `offset` to a consumer; empty unless this broker is the leader.

@@ -1,8 +1,8 @@
 //! Delayed operations: fetches that wait for data, and produce requests that wait for their acknowledgement.
 
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ impl DelayedFetch {
     }
 
     /// Counts bytes that became readable.
-    pub(crate) fn credit(&self, bytes: u64) {
+    pub fn credit(&self, bytes: u64) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         if self.missing.fetch_sub(bytes, Ordering::AcqRel) <= bytes {
             self.fire();
@@ -60,6 +60,39 @@ impl DelayedFetch {
         }
         self.waker.register(cx.waker());
         if self.has_fired() { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
+
+/// What waits for one partition, held weakly.
+#[derive(Debug)]
+pub(crate) struct Watchers<T> {
+    list: Vec<Weak<T>>,
+    /// Length of `list` at which dropped watchers are purged.
+    sweep_at: usize,
+}
+
+impl<T> Default for Watchers<T> {
+    fn default() -> Self {
+        Watchers { list: Vec::new(), sweep_at: 0 }
+    }
+}
+
+impl<T> Watchers<T> {
+    pub(crate) fn push(&mut self, watcher: &Arc<T>) {
+        if self.list.len() >= self.sweep_at {
+            self.list.retain(|other| other.strong_count() > 0);
+            self.sweep_at = self.list.len() * 2 + 4;
+        }
+        self.list.push(Arc::downgrade(watcher));
+    }
+
+    /// Calls `notify` for each watcher, and keeps those for which it returns true.
+    pub(crate) fn notify(&mut self, notify: impl Fn(&T) -> bool) {
+        self.list.retain(|watcher| watcher.upgrade().is_some_and(|watcher| notify(&watcher)));
+    }
+
+    pub(crate) fn into_live(self) -> impl Iterator<Item = Arc<T>> {
+        self.list.into_iter().filter_map(|watcher| watcher.upgrade())
     }
 }
 
