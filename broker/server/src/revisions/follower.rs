@@ -134,8 +134,8 @@ impl RevisionFollower {
         Ok(Step::Restart)
     }
 
-    /// The controller has not checked the voters, the connections or maintenance mode, and the ISRs may have shrunk since it assigned
-    /// the revision.
+    /// The controller has not checked the voters, the connections or maintenance mode, and the ISRs may have shrunk
+    /// since it assigned the revision.
     async fn wait_reason(&self, image: &Image) -> Option<String> {
         let rollout = image.operations().open().filter(|operation| operation.state == OperationState::Running);
         if rollout.is_some_and(|rollout| rollout.paused) {
