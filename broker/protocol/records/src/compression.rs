@@ -2,6 +2,7 @@
 //!
 //! Every codec is streamed, so a length declared in compressed data never causes an allocation.
 
+use std::cell::Cell;
 use std::io::{self, Read, Write};
 
 use bytes::BytesMut;
@@ -9,7 +10,7 @@ use bytes::BytesMut;
 use crate::error::DecodeError;
 use crate::record::Source;
 use crate::renumber::Renumbered;
-use crate::snappy;
+use crate::{lz4_reader, snappy, zstd_reader};
 
 /// A codec and its level (`compression.type`, `compression.<codec>.level`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,8 +47,11 @@ pub const EXPANSION_BASE: u64 = 32 << 20;
 pub const EXPANSION_RATIO: u64 = 256;
 /// Size of the decompression buffer in bytes.
 const WINDOW: usize = 16 << 10;
-/// Largest back-reference window that a zstd frame may declare, as a power of two (the library's own default).
-const ZSTD_MAX_WINDOW_LOG: u32 = 27;
+
+thread_local! {
+    /// The buffer of the thread's last [`StreamSource`].
+    static SPARE_WINDOW: Cell<Option<Box<[u8]>>> = const { Cell::new(None) };
+}
 
 /// Maximum decompressed size of a batch of `compressed_len` bytes, given the topic's `max.message.bytes`.
 pub fn decompression_limit(compressed_len: usize, max_message_bytes: usize) -> u64 {
@@ -59,8 +63,8 @@ pub fn decompression_limit(compressed_len: usize, max_message_bytes: usize) -> u
 enum Decoder<'a> {
     Gzip(Box<flate2::bufread::MultiGzDecoder<&'a [u8]>>),
     Snappy(snappy::Reader<'a>),
-    Lz4(lz4::Decoder<&'a [u8]>),
-    Zstd(zstd::stream::read::Decoder<'static, &'a [u8]>),
+    Lz4(lz4_reader::Reader<'a>),
+    Zstd(zstd_reader::Reader<'a>),
 }
 
 impl<'a> Decoder<'a> {
@@ -68,12 +72,8 @@ impl<'a> Decoder<'a> {
         Ok(match codec {
             1 => Decoder::Gzip(Box::new(flate2::bufread::MultiGzDecoder::new(payload))),
             2 => Decoder::Snappy(snappy::Reader::new(payload)),
-            3 => Decoder::Lz4(lz4::Decoder::new(payload)?),
-            4 => {
-                let mut decoder = zstd::stream::read::Decoder::with_buffer(payload)?;
-                decoder.window_log_max(ZSTD_MAX_WINDOW_LOG)?;
-                Decoder::Zstd(decoder)
-            }
+            3 => Decoder::Lz4(lz4_reader::Reader::new(payload)?),
+            4 => Decoder::Zstd(zstd_reader::reader(payload)?),
             _ => return Err(io::ErrorKind::InvalidInput.into()),
         })
     }
@@ -105,7 +105,8 @@ impl<'a> StreamSource<'a> {
     /// `codec` is 1–4.
     pub fn new(codec: u8, payload: &'a [u8], limit: u64) -> Result<StreamSource<'a>, DecodeError> {
         let decoder = Decoder::new(codec, payload).map_err(|_| DecodeError::Compression)?;
-        Ok(StreamSource { decoder, window: vec![0; WINDOW].into(), at: 0, end: 0, consumed: 0, limit })
+        let window = SPARE_WINDOW.take().unwrap_or_else(|| vec![0; WINDOW].into());
+        Ok(StreamSource { decoder, window, at: 0, end: 0, consumed: 0, limit })
     }
 
     /// Refills the window; false at the end of the stream.
@@ -128,6 +129,13 @@ impl<'a> StreamSource<'a> {
         }
         self.at = 1;
         Ok(self.window[0])
+    }
+}
+
+impl Drop for StreamSource<'_> {
+    fn drop(&mut self) {
+        // Fails only while the thread ends.
+        let _ = SPARE_WINDOW.try_with(|spare| spare.set(Some(std::mem::take(&mut self.window))));
     }
 }
 
@@ -292,7 +300,56 @@ mod tests {
         Ok(out)
     }
 
+    /// The result of the library's own reader, which has a new context.
+    fn decompress_alone(codec: u8, payload: &[u8]) -> Option<Vec<u8>> {
+        let mut reader: Box<dyn Read> = match codec {
+            3 => Box::new(lz4::Decoder::new(payload).unwrap()),
+            _ => Box::new(zstd::Decoder::with_buffer(payload).unwrap()),
+        };
+
+        let mut out = Vec::new();
+        reader.read_to_end(&mut out).ok().map(|_| out)
+    }
+
+    /// Frames as Kafka's clients write them, and with linked blocks, large blocks and checksums.
+    fn frames(data: &[u8]) -> Vec<(u8, Vec<u8>)> {
+        let mut frames = vec![(4, zstd::encode_all(data, 3).unwrap())];
+        frames.extend(Compression::ALL[3..].iter().map(|codec| (codec.id(), compress(*codec, data).unwrap())));
+
+        for size in [lz4::BlockSize::Max64KB, lz4::BlockSize::Max1MB] {
+            let mut encoder = lz4::EncoderBuilder::new().block_size(size).build(Vec::new()).unwrap();
+            encoder.write_all(data).unwrap();
+            frames.push((3, encoder.finish().0));
+        }
+        frames
+    }
+
     proptest! {
+        #[test]
+        fn a_reused_context_decodes_like_a_new_one(
+            seed in proptest::collection::vec(any::<u8>(), 1..2_000),
+            times in 1usize..100,
+            at in any::<prop::sample::Index>(),
+            with in any::<u8>(),
+        ) {
+            for (codec, frame) in frames(&seed.repeat(times)) {
+                let at = at.index(frame.len());
+                let mut changed = frame.clone();
+                changed[at] = with;
+
+                for payload in [&changed, &frame[..at], &frame.repeat(2), &[&frame[..], &[with]].concat(), &frame] {
+                    // Leaves the context in the middle of a frame.
+                    let _ = StreamSource::new(codec, &frame, u64::MAX).unwrap().byte();
+
+                    let expected = decompress_alone(codec, payload);
+                    prop_assert!(decompress(codec, payload, u64::MAX).ok() == expected, "codec {codec}");
+                    let mut source = StreamSource::new(codec, payload, u64::MAX).unwrap();
+                    let len = expected.as_ref().map_or(usize::MAX, Vec::len);
+                    prop_assert_eq!(source.skip(len).and_then(|()| source.at_end()) == Ok(true), expected.is_some());
+                }
+            }
+        }
+
         #[test]
         fn every_codec_round_trips(seed in proptest::collection::vec(any::<u8>(), 0..300), times in 1usize..400) {
             let data = seed.repeat(times);

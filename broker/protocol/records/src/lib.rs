@@ -7,6 +7,7 @@ pub mod compression;
 mod error;
 pub mod filter;
 pub mod legacy;
+mod lz4_reader;
 mod marker;
 mod page;
 mod reader;
@@ -14,6 +15,7 @@ pub mod record;
 mod renumber;
 pub mod schema_id;
 mod snappy;
+mod zstd_reader;
 
 pub use batch::{BatchHeader, BatchView, HEADER_LEN, LOG_OVERHEAD};
 pub use builder::BatchBuilder;
