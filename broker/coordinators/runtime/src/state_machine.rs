@@ -22,6 +22,9 @@ pub trait StateMachine: Send + Sized + 'static {
     type Response: DeferredResponse;
     type ReplayError: Display;
 
+    /// How long records that no response waits for may stay queued, so that they share the next append and its sync.
+    const LINGER: Duration = Duration::ZERO;
+
     /// The settings that concern the runtime. Called for every transition, so it must be cheap.
     fn runtime_config(config: &Self::Config) -> RuntimeConfig;
 

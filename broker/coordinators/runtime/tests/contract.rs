@@ -65,6 +65,8 @@ impl StateMachine for Counters {
     type Response = Response;
     type ReplayError = &'static str;
 
+    const LINGER: Duration = Duration::from_millis(4);
+
     fn runtime_config(&Config { max_batch_bytes, .. }: &Config) -> RuntimeConfig {
         RuntimeConfig {
             commit_timeout: COMMIT_TIMEOUT,
@@ -183,6 +185,30 @@ impl Fixture {
 
 async fn is_pending(future: &mut (impl Future + Unpin)) -> bool {
     timeout(Duration::from_millis(10), future).await.is_err()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_record_without_a_waiter_shares_the_next_append() {
+    let f = Fixture::start(CONFIG).await;
+    let write_without_waiter = async || {
+        f.partition().run(|state, _, out| state.increment("a", out)).unwrap();
+        sleep(Counters::LINGER / 2).await;
+        Instant::now()
+    };
+
+    let waited_from = write_without_waiter().await;
+    assert_eq!(f.increment("a").await, Ok(2));
+    assert_eq!((f.log.batches(0), waited_from.elapsed()), (1, Duration::ZERO));
+
+    // A read waits for it too.
+    let waited_from = write_without_waiter().await;
+    assert_eq!(f.get("a").await, Ok(Some(3)));
+    assert_eq!((f.log.batches(0), waited_from.elapsed()), (2, Duration::ZERO));
+
+    write_without_waiter().await;
+    assert_eq!(f.log.batches(0), 2);
+    sleep(Counters::LINGER).await;
+    assert_eq!(f.log.batches(0), 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -25,7 +25,7 @@ pub struct Partition<S: StateMachine> {
     /// The leader epoch since which this broker has led the partition continuously.
     pub epoch: i32,
     inner: Mutex<Inner<S>>,
-    /// Notified when records are queued or the partition closes.
+    /// Notified when records are queued or awaited, or the partition closes.
     pub wake_writer: Notify,
     /// A copy of [`StateMachine::next_deadline`] that the timer task reads without the lock.
     pub next_deadline_ms: AtomicI64,
@@ -136,8 +136,9 @@ impl<S: StateMachine> Partition<S> {
         let commit = if await_commit { inner.commit_receiver() } else { None };
         // Stored under the lock, or it could overwrite the deadline of a later transition.
         let previous_ms = self.next_deadline_ms.swap(deadline_ms, Ordering::AcqRel);
+        let wakes_writer = wrote || inner.is_queue_awaited();
         drop(guard);
-        if wrote {
+        if wakes_writer {
             self.wake_writer.notify_one();
         }
         if deadline_ms < previous_ms {
@@ -232,6 +233,12 @@ impl<S: StateMachine> Partition<S> {
         }
     }
 
+    /// Whether records are queued, and no response waits for them.
+    pub fn may_linger(&self) -> bool {
+        let inner = self.inner.lock();
+        !inner.queue.is_empty() && !inner.is_queue_awaited()
+    }
+
     /// Empties the queue; `None` if it was empty.
     pub fn take_batches(&self) -> Option<Batches> {
         let mut inner = self.inner.lock();
@@ -255,6 +262,10 @@ impl<S: StateMachine> Partition<S> {
 }
 
 impl<S: StateMachine> Inner<S> {
+    fn is_queue_awaited(&self) -> bool {
+        !self.queue.is_empty() && !self.deferred.is_empty()
+    }
+
     /// Defers the responses that must wait for uncommitted records and returns the others.
     fn defer_responses(&mut self) -> Vec<S::Response> {
         let mut ready = Vec::new();

@@ -41,6 +41,10 @@ pub async fn run<S: StateMachine>(weak: Weak<Shared<S>>, partition: Arc<Partitio
 async fn write<S: StateMachine>(shared: &Weak<Shared<S>>, partition: &Partition<S>) -> Result<(), LogError> {
     loop {
         partition.wake_writer.notified().await;
+        if !S::LINGER.is_zero() && partition.may_linger() {
+            let _ = tokio::time::timeout(S::LINGER, partition.wake_writer.notified()).await;
+        }
+
         let Some(shared) = shared.upgrade() else {
             return Ok(());
         };

@@ -290,6 +290,9 @@ impl StateMachine for Shard {
     type Response = SendMarkers;
     type ReplayError = DecodeError;
 
+    /// A completion record waits for the producer's next transaction, which then needs one sync less.
+    const LINGER: Duration = Duration::from_millis(5);
+
     fn runtime_config(settings: &TransactionSettings) -> RuntimeConfig {
         let TransactionSettings { max_batch_bytes, expiration_interval_ms, .. } = *settings;
         RuntimeConfig { commit_timeout: COMMIT_TIMEOUT, max_batch_bytes, expiration_interval_ms }
