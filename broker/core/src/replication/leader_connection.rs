@@ -16,7 +16,7 @@ use millrace_security::sasl::{Credentials, Mechanism};
 use millrace_wire::CodecError;
 use millrace_wire::follower_fetch::{FollowerFetchRequest, FollowerFetchResponse, LAST_VERSION, take_frame_size};
 use socket2::SockRef;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::client::TlsStream;
@@ -26,6 +26,8 @@ use tokio_util::either::Either;
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 /// Limit on one buffer reservation, whatever size the response declares.
 const MAX_RESERVE_BYTES: usize = 16 << 20;
+/// A response up to this size takes one system call instead of three. The rest of a larger one is read without a copy.
+const READ_AHEAD_BYTES: usize = 16 << 10;
 /// Short, so that an unreachable host costs no more than a refused connection: its partitions have new leaders by then.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Long, because a starting leader does the TLS handshakes of all its clients at once.
@@ -97,7 +99,7 @@ impl From<ConnectError> for ConnectionError {
     }
 }
 
-type Stream = Either<TcpStream, Box<SecureStream>>;
+type Stream = Either<BufReader<TcpStream>, Box<SecureStream>>;
 type SecureStream = TlsStream<ReadAhead<TcpStream>>;
 
 /// Presents this broker's certificate and verifies the leader's.
@@ -144,7 +146,7 @@ impl LeaderConnection {
         }
 
         let stream = match &options.tls {
-            None => Either::Left(stream),
+            None => Either::Left(BufReader::with_capacity(READ_AHEAD_BYTES, stream)),
             Some(tls) => Either::Right(Box::new(tls_handshake(tls, &address.host, stream).await?)),
         };
 

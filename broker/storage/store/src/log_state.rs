@@ -14,6 +14,8 @@ use crate::options::DEFAULT_DELETE_DELAY;
 use crate::rows::{Head, UNCOUNTED};
 
 const UNKNOWN_DISTANCE: u32 = u32::MAX;
+/// A search of the tail first tries this many batches at its end.
+const RECENT_BATCHES: usize = 8;
 
 /// A log, open or not. An idle one takes less than 200 bytes, because a directory has thousands.
 pub(crate) struct Log {
@@ -144,7 +146,13 @@ impl LogState {
 
     /// Index in the tail of the first batch whose last offset is at or after `offset`.
     pub(crate) fn position(&self, offset: i64) -> usize {
-        self.tail.partition_point(|e| e.batch.last_offset < offset)
+        let is_before = |entry: &Entry| entry.batch.last_offset < offset;
+
+        // Followers and most consumers read the last few batches. A binary search would miss the CPU cache at each step.
+        match self.tail.iter().rev().take(RECENT_BATCHES).position(is_before) {
+            Some(later) => self.tail.len() - later,
+            None => self.tail.partition_point(is_before),
+        }
     }
 
     /// Applies a truncation in memory.
