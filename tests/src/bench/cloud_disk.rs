@@ -2,6 +2,7 @@
 //! Reads overlap, as they do on a real device. Needs root.
 
 use std::fs;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
@@ -23,9 +24,10 @@ pub struct CloudDisk {
 }
 
 impl CloudDisk {
-    pub fn mount() -> Result<CloudDisk> {
+    /// `mb_per_second` caps the sum of reads and writes.
+    pub fn mount(mb_per_second: Option<NonZeroU32>) -> Result<CloudDisk> {
         let dir = tempfile::Builder::new().prefix("millrace-cloud-disk-").tempdir()?;
-        let program = compile(dir.path())?;
+        let program = compile(dir.path(), mb_per_second)?;
         let fuse = dir.path().join("fuse");
         fs::create_dir(&fuse)?;
 
@@ -64,7 +66,7 @@ impl Drop for CloudDisk {
     }
 }
 
-fn compile(dir: &Path) -> Result<PathBuf> {
+fn compile(dir: &Path, mb_per_second: Option<NonZeroU32>) -> Result<PathBuf> {
     let source = dir.join("cloud_disk.c");
     fs::write(&source, include_str!("cloud_disk.c"))?;
 
@@ -75,6 +77,7 @@ fn compile(dir: &Path) -> Result<PathBuf> {
         .arg(source)
         .arg("-lfuse3");
     cc.arg(format!("-DDISK_BYTES={DISK_BYTES}L"));
+    cc.arg(format!("-DMB_PER_SECOND={}", mb_per_second.map_or(0, NonZeroU32::get)));
     cc.args([format!("-DREAD_MICROS={READ_MICROS}"), format!("-DSYNC_MICROS={SYNC_MICROS}")]);
     run(&mut cc).context("compile the cloud disk, which needs the package libfuse3-dev")?;
     Ok(program)

@@ -101,7 +101,7 @@ impl Bench {
 
     fn cluster_latency(&mut self, variant: Variant) -> anyhow::Result<()> {
         const RATE: u32 = 1_000;
-        let length = Duration::from_secs_f64((30.0 * self.options.scale).max(3.0));
+        let length = self.options.time(Duration::from_secs(30));
         let cluster = self.start_cluster(variant)?;
         let mut routes = routes(&cluster)?;
         routes.dedup_by_key(|route| route.endpoint.addr);

@@ -11,12 +11,15 @@ pub mod console;
 pub mod consumer_groups;
 pub mod disk;
 pub mod drain;
+pub mod end_to_end;
 pub mod endpoint;
 pub mod firehose;
 pub mod growth;
 pub mod idle_partitions;
+pub mod keyed;
 pub mod kinesis;
 pub mod latency;
+pub mod latency_plot;
 pub mod link;
 pub mod load;
 pub mod manager;
@@ -33,13 +36,14 @@ pub mod tiering;
 pub mod tools;
 pub mod transactions;
 pub mod video;
+pub mod workload;
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 
@@ -138,6 +142,11 @@ impl Options {
         (gigabytes * self.scale * GB) as u64
     }
 
+    /// The scaled length of a phase.
+    pub fn time(&self, full: Duration) -> Duration {
+        full.mul_f64(self.scale).max(Duration::from_secs(3))
+    }
+
     pub fn spec(&self, variant: Variant) -> anyhow::Result<Spec> {
         let mut spec = Spec::new(variant.peer())?;
         spec.binary = variant.binary()?;
@@ -165,6 +174,8 @@ impl Options {
 /// Measures the CPU time of brokers, and of unrelated processes, over an interval.
 pub struct Meter {
     pids: Vec<u32>,
+    /// The process that sends the load.
+    client: u32,
     broker: f64,
     own: f64,
     machine: f64,
@@ -184,9 +195,14 @@ impl Meter {
     }
 
     pub fn of(pids: Vec<u32>) -> anyhow::Result<Meter> {
+        Meter::with_client(pids, std::process::id())
+    }
+
+    pub fn with_client(pids: Vec<u32>, client: u32) -> anyhow::Result<Meter> {
         Ok(Meter {
+            client,
             broker: cpu_sum(&pids)?,
-            own: proc::cpu_seconds(std::process::id())?,
+            own: proc::cpu_seconds(client)?,
             machine: proc::machine_cpu_seconds()?,
             start: Instant::now(),
             pids,
@@ -196,7 +212,7 @@ impl Meter {
     pub fn stop(&self) -> anyhow::Result<Used> {
         let wall = self.start.elapsed().as_secs_f64();
         let cpu = cpu_sum(&self.pids)? - self.broker;
-        let own = proc::cpu_seconds(std::process::id())? - self.own;
+        let own = proc::cpu_seconds(self.client)? - self.own;
         let machine = proc::machine_cpu_seconds()? - self.machine;
         let cores = std::thread::available_parallelism().map_or(1.0, |n| n.get() as f64);
         Ok(Used { wall, cpu, others: ((machine - cpu - own) / (wall * cores)).max(0.0) })

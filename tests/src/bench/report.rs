@@ -4,7 +4,16 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::workload::Percentiles;
 use super::{Options, Variant};
+
+/// One run's end-to-end latency at a rate that the brokers sustained.
+pub struct CurvePoint {
+    pub variant: Variant,
+    /// Records per second.
+    pub rate: u32,
+    pub latency_ms: Percentiles,
+}
 
 /// Rows keep the order of their first measurement.
 #[derive(Default)]
@@ -17,6 +26,7 @@ pub struct Report {
     pub failed: Vec<String>,
     /// See [`super::disk::synced_rate`]. One per round of the first row.
     pub disk_rates: Vec<f64>,
+    pub curve: Vec<CurvePoint>,
 }
 
 impl Report {

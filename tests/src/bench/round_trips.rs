@@ -9,7 +9,7 @@ use super::load::{self, Load, Route};
 use super::scenarios::{Bench, Row};
 use super::{Variant, latency, transactions};
 use crate::cluster::{Cluster, NewTopic, Plan};
-use crate::harness::{Peer, preloaded_library};
+use crate::harness::{Peer, slow_syncs};
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] =
@@ -20,9 +20,7 @@ const SYNC: Duration = Duration::from_millis(50);
 const ROUND_TRIP: Duration = Duration::from_millis(20);
 
 fn with_slow_syncs(plan: Plan) -> Result<Plan> {
-    let library = preloaded_library("slow_sync", include_str!("slow_sync.c"))?;
-    let plan = plan.env("LD_PRELOAD", &library.display().to_string());
-    Ok(plan.env("MILLRACE_SYNC_MICROS", &SYNC.as_micros().to_string()))
+    Ok(slow_syncs(SYNC)?.iter().fold(plan, |plan, (name, value)| plan.env(name, value)))
 }
 
 impl Bench {
@@ -32,7 +30,7 @@ impl Bench {
             return Ok(());
         }
 
-        let length = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
+        let length = self.options.time(Duration::from_secs(20));
         for nodes in [1, 3] {
             let mut cluster = Cluster::start(&with_slow_syncs(variant.plan(nodes)?)?)?;
             cluster.create_topic(TOPIC, load::PARTITIONS, i16::try_from(nodes)?, &[])?;

@@ -207,7 +207,7 @@ impl Bench {
     }
 
     fn latency(&mut self, variant: Variant) -> anyhow::Result<()> {
-        let length = Duration::from_secs_f64((30.0 * self.options.scale).max(3.0));
+        let length = self.options.time(Duration::from_secs(30));
         let broker = self.start_with_topic(variant)?;
         let routes = Route::to_one(broker.port(), PARTITIONS);
         // Without a warm-up, Kafka's p99 measures its JIT compiler.
@@ -245,8 +245,9 @@ impl Bench {
         let gigabytes = records as f64 * 1024.0 / GB;
         fill_page_cache()?;
         let before = proc::cpu_seconds(broker.pid())?;
-        let rate = tools::producer_performance(&self.options, (&broker.addr(), TOPIC), records, &[])?;
-        self.add("ProducerPerformance, MB/s", variant, rate);
+        let summary = tools::producer_performance(&self.options, (&broker.addr(), TOPIC), records, &[])?;
+        self.add("ProducerPerformance, MB/s", variant, summary.mb_per_second);
+        self.add("ProducerPerformance, p99 ms", variant, summary.p99_ms);
         self.add(
             "ProducerPerformance, broker CPU s/GB",
             variant,

@@ -10,13 +10,19 @@ fn wrapper(options: &Options) -> &'static [&'static str] {
     if options.pinned { &["taskset", "-c", "1"] } else { &[] }
 }
 
-/// Returns MB (10⁶ bytes) per second as measured by the tool.
+/// As measured by the tool.
+pub struct ProducerSummary {
+    /// An MB is 10⁶ bytes.
+    pub mb_per_second: f64,
+    pub p99_ms: f64,
+}
+
 pub fn producer_performance(
     options: &Options,
     (addr, topic): (&str, &str),
     records: u64,
     flags: &[&str],
-) -> anyhow::Result<f64> {
+) -> anyhow::Result<ProducerSummary> {
     let args = [
         "--bootstrap-server",
         addr,
@@ -35,9 +41,13 @@ pub fn producer_performance(
     ];
     let text = perf_tool(wrapper(options), "org.apache.kafka.tools.ProducerPerformance", &[flags, &args].concat())?;
     let last = text.lines().rfind(|l| l.contains("records/sec")).context("no summary of ProducerPerformance")?;
-    let per_second = last.split(',').find(|part| part.contains("records/sec")).context("no rate")?;
-    let rate: f64 = per_second.trim().split(' ').next().context("no rate")?.parse()?;
-    Ok(rate * 1024.0 / 1e6)
+    Ok(ProducerSummary { mb_per_second: figure(last, "records/sec")? * 1024.0 / 1e6, p99_ms: figure(last, "ms 99th")? })
+}
+
+/// The number before `unit` in ProducerPerformance's summary.
+fn figure(summary: &str, unit: &str) -> anyhow::Result<f64> {
+    let (before, _) = summary.split_once(unit).with_context(|| format!("no {unit} in: {summary}"))?;
+    Ok(before.split_whitespace().next_back().unwrap_or_default().parse()?)
 }
 
 /// Returns MB (10⁶ bytes) per second as measured by the tool.

@@ -45,7 +45,8 @@ impl Bench {
         let transactions = ["--transaction-duration-ms", "100"];
         let run = |gigabytes: f64, flags: &[&str]| {
             let records = self.options.bytes(gigabytes) / 1024;
-            tools::producer_performance(&self.options, (&cluster.bootstrap(), TOPIC), records, flags)
+            let summary = tools::producer_performance(&self.options, (&cluster.bootstrap(), TOPIC), records, flags);
+            summary.map(|summary| summary.mb_per_second)
         };
         run(WARM_UP_GB, &transactions)?;
         let (idempotent, transactional) = (run(2.0, &[])?, run(2.0, &transactions)?);

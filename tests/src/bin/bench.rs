@@ -1,5 +1,6 @@
 //! Measures Millrace and Apache Kafka on this machine and prints one markdown table.
 
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -8,12 +9,15 @@ use clap::Parser;
 use millrace_tests::bench::cloud_disk::CloudDisk;
 use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
-use millrace_tests::bench::{Options, Variant, disk, plot};
+use millrace_tests::bench::{Options, Variant, disk, latency_plot, plot};
 use millrace_tests::bench::{
-    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth,
-    idle_partitions, kinesis, link, manager, operations, registry, round_trips, scenarios, share_groups, shared_files,
-    stream_consumers, tiering, transactions, video,
+    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, end_to_end, firehose,
+    growth, idle_partitions, keyed, kinesis, link, manager, operations, registry, round_trips, scenarios, share_groups,
+    shared_files, stream_consumers, tiering, transactions, video,
 };
+
+/// Set for the process that already has its data on the cloud disk.
+const ON_CLOUD_DISK: &str = "MILLRACE_ON_CLOUD_DISK";
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
 #[derive(Parser)]
@@ -36,12 +40,18 @@ struct Args {
     /// Stores the data on a 5 GiB device in memory that takes 1 ms per read and 2 ms per sync. Needs libfuse3-dev.
     #[arg(long)]
     cloud_disk: bool,
+    /// Caps the bandwidth of that device. A gp3 volume has 125.
+    #[arg(long, requires = "cloud_disk")]
+    disk_mb_per_second: Option<NonZeroU32>,
     /// Also writes the results to this file.
     #[arg(long)]
     json: Option<PathBuf>,
     /// Also draws the ratios of Millrace to Kafka into this SVG file.
     #[arg(long)]
     plot: Option<PathBuf>,
+    /// Also draws the latency of the row `end-to-end` against its rate into this SVG file.
+    #[arg(long)]
+    latency_plot: Option<PathBuf>,
     /// Prints the names of the rows.
     #[arg(long)]
     list: bool,
@@ -50,6 +60,8 @@ struct Args {
 fn rows() -> impl Iterator<Item = &'static Row> {
     scenarios::ROWS
         .iter()
+        .chain(&end_to_end::ROWS)
+        .chain(&keyed::ROWS)
         .chain(&shared_files::ROWS)
         .chain(&authentication::ROWS)
         .chain(&acls_and_quotas::ROWS)
@@ -96,8 +108,8 @@ fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     let rows = chosen(&args.rows)?;
-    if args.cloud_disk {
-        return run_on_cloud_disk();
+    if args.cloud_disk && std::env::var_os(ON_CLOUD_DISK).is_none() {
+        return run_on_cloud_disk(args.disk_mb_per_second);
     }
 
     let Args { brokers: variants, repeats, scale, pinned, .. } = args;
@@ -107,6 +119,9 @@ fn main() -> anyhow::Result<()> {
     if let Some(path) = args.plot {
         std::fs::write(path, plot::svg(bench.report.ratios()))?;
     }
+    if let Some(path) = args.latency_plot {
+        std::fs::write(path, latency_plot::svg(&bench.report.curve, repeats))?;
+    }
     if let Some(path) = args.json {
         std::fs::write(path, serde_json::to_string_pretty(&bench.report.json())?)?;
     }
@@ -115,10 +130,12 @@ fn main() -> anyhow::Result<()> {
 }
 
 /// Runs this program again, with its data on that disk.
-fn run_on_cloud_disk() -> anyhow::Result<()> {
-    let disk = CloudDisk::mount()?;
-    let args = std::env::args_os().skip(1).filter(|arg| arg != "--cloud-disk");
-    let status = Command::new(std::env::current_exe()?).args(args).env("MILLRACE_TEST_DIR", disk.path()).status()?;
+fn run_on_cloud_disk(mb_per_second: Option<NonZeroU32>) -> anyhow::Result<()> {
+    let disk = CloudDisk::mount(mb_per_second)?;
+    let mut bench = Command::new(std::env::current_exe()?);
+    bench.args(std::env::args_os().skip(1)).env(ON_CLOUD_DISK, "1").env("MILLRACE_TEST_DIR", disk.path());
+
+    let status = bench.status()?;
     anyhow::ensure!(status.success(), "the benchmark ended with {status}");
     Ok(())
 }

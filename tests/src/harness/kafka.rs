@@ -199,6 +199,13 @@ pub fn perf_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> an
     run(wrapper, &JVM_FLAGS, &format!("{}/*", benchmark_jars()?.display()), class, args)
 }
 
+/// `java` with the benchmark's jars and the same flags. The caller adds a class or a source file.
+pub fn benchmark_java() -> anyhow::Result<Command> {
+    let mut java = require::command("java");
+    java.arg("-Xmx512m").args(JVM_FLAGS).arg("-cp").arg(benchmark_jars()?.join("*"));
+    Ok(java)
+}
+
 fn run<S: AsRef<str>>(
     wrapper: &[&str],
     flags: &[&str],

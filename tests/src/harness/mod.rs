@@ -8,9 +8,9 @@ mod go;
 mod http_proxy;
 mod kafka;
 pub use kafka::{
-    avro_jars, benchmark_jars, connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kcl1_jars, kcl2_jars,
-    kinesis_jars, msk_jars, msk_tool, old_flink_jars, old_kpl_jars, older_client_jars, perf_tool, release_jars,
-    tool as kafka_tool, video_jars, worker_jars,
+    avro_jars, benchmark_jars, benchmark_java, connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kcl1_jars,
+    kcl2_jars, kinesis_jars, msk_jars, msk_tool, old_flink_jars, old_kpl_jars, older_client_jars, perf_tool,
+    release_jars, tool as kafka_tool, video_jars, worker_jars,
 };
 mod logs;
 mod node;
@@ -31,7 +31,7 @@ pub use http_proxy::{HttpFault, HttpProxy, HttpRequest};
 pub use logs::{LogScan, Problem};
 pub use node::{node_modules, playwright};
 pub use ports::free_port;
-pub use preload::preloaded_library;
+pub use preload::{preloaded_library, slow_syncs};
 pub use python::virtual_environment;
 pub use seaweedfs::SeaweedFs;
 pub use spec::{Peer, Spec};

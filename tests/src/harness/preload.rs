@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::Context;
 
@@ -26,4 +27,13 @@ pub fn preloaded_library(name: &str, code: &str) -> anyhow::Result<PathBuf> {
         fs::rename(&part, &library)?;
     }
     Ok(library)
+}
+
+/// The environment of a process whose syncs each take `delay` longer.
+pub fn slow_syncs(delay: Duration) -> anyhow::Result<[(String, String); 2]> {
+    let library = preloaded_library("slow_sync", include_str!("slow_sync.c"))?;
+    Ok([
+        ("LD_PRELOAD".to_owned(), library.display().to_string()),
+        ("MILLRACE_SYNC_MICROS".to_owned(), delay.as_micros().to_string()),
+    ])
 }
