@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
-use millrace_tests::harness::{Broker, Peer, Spec, proc};
+use millrace_tests::harness::{Broker, Peer, Spec, proc, slow_syncs};
 use millrace_tests::raw::{Conn, fill};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -70,6 +70,56 @@ fn large_batches_survive_kills_during_ingestion() -> Result<()> {
         let record = consumer.poll(TIMEOUT).expect("a record is missing")?;
         let number = record.offset() as u64 * PARTITIONS + record.partition() as u64;
         assert!(number < KILLS * PER_KILL && record.payload() == Some(&value(number)), "record {number} differs");
+    }
+    drop(consumer);
+    broker.stop().map(drop)
+}
+
+fn has_write_once_segment(data_dir: &Path) -> Result<bool> {
+    let mut files = std::fs::read_dir(data_dir.join("store/journal"))?.flatten();
+    Ok(files.any(|file| file.file_name().to_string_lossy().ends_with(".once.seg")))
+}
+
+#[test]
+fn a_slow_disk_changes_its_segments_with_the_load_and_keeps_every_record() -> Result<()> {
+    const MAX_PHASE_BYTES: usize = 80 << 20;
+    let mut spec = Spec::new(Peer::Millrace)?.set("memory.limit", "67108864");
+    spec.env.extend(slow_syncs(Duration::from_millis(10))?);
+    let mut broker = Broker::start(&spec)?;
+    Conn::open(spec.port)?.create_and_wait(TOPIC, 1, &[])?;
+
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", broker.addr()).set("reconnect.backoff.max.ms", "100");
+    let producer: BaseProducer = config.clone().set("enable.idempotence", "true").set("linger.ms", "0").create()?;
+    let value_at = |offset: usize, size: usize| {
+        let mut value = vec![0; size];
+        fill(&mut value, offset as u64 + 1);
+        value
+    };
+
+    // One batch is in flight, so it is a whole group.
+    let mut sizes = Vec::new();
+    for (size, is_written_once) in [(900_000, true), (200_000, false)].repeat(2) {
+        let first = sizes.len();
+        while has_write_once_segment(&spec.data_dir())? != is_written_once {
+            assert!((sizes.len() - first) * size < MAX_PHASE_BYTES, "groups of {size} bytes have changed nothing");
+            let value = value_at(sizes.len(), size);
+            producer.send(BaseRecord::<(), _>::to(TOPIC).payload(&value)).map_err(|(error, _)| error)?;
+            producer.flush(TIMEOUT)?;
+            sizes.push(size);
+        }
+    }
+
+    broker.kill9()?;
+    broker = Broker::start(&spec)?;
+
+    let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
+    let mut all = TopicPartitionList::new();
+    all.add_partition_offset(TOPIC, 0, Offset::Beginning)?;
+    consumer.assign(&all)?;
+    for (offset, size) in sizes.into_iter().enumerate() {
+        let record = consumer.poll(TIMEOUT).expect("a record is missing")?;
+        assert!(record.payload() == Some(&value_at(offset, size)), "record {offset} differs");
     }
     drop(consumer);
     broker.stop().map(drop)

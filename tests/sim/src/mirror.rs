@@ -60,6 +60,7 @@ impl Mirror {
 
         let store = open_log_store(self.dir.path().join("store"), StoreOptions::small(), Arc::new(LogDerive)).unwrap();
         store.allow_write_once();
+        store.ignore_disk_cost();
         store.allow_places().unwrap();
         if let Some(before) = before {
             assert!(before == contents_of_all(&store), "a restart changed the logs of the real store");

@@ -48,6 +48,8 @@ pub(crate) struct Core {
     pub damaged: DamagedExtents,
     pub status: Status,
     pub stats: Stats,
+    /// See [`crate::RocksLogStore::ignore_disk_cost`].
+    pub ignores_disk_cost: AtomicBool,
 }
 
 impl Core {

@@ -3,6 +3,7 @@
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -103,6 +104,7 @@ impl RocksLogStore {
             damaged: DamagedExtents::default(),
             status: Status::default(),
             stats,
+            ignores_disk_cost: AtomicBool::new(false),
             path,
             options,
         });
@@ -136,6 +138,12 @@ impl RocksLogStore {
     /// not fit.
     pub fn roll(&self) -> Result<(), StoreError> {
         self.core.roll()
+    }
+
+    /// Writes large batches once however slow the disk is, so that a test gets the same files on every machine.
+    #[doc(hidden)]
+    pub fn ignore_disk_cost(&self) {
+        self.core.ignores_disk_cost.store(true, Ordering::Relaxed);
     }
 
     /// Reclaims now all the disk space that the ingester would reclaim over the next seconds or minutes.

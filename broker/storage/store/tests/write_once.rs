@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::common::*;
 use millrace_store::*;
@@ -136,6 +137,38 @@ fn a_truncated_batch_in_the_same_segment_is_not_indexed() {
     assert_has(&*logs[0], &[&[LARGE; 20][..], &[LARGE + 2]].concat());
 }
 
+#[test]
+fn a_slow_disk_writes_once_only_while_its_groups_wait_for_bandwidth() {
+    const LATENCY: Duration = Duration::from_millis(20);
+    const SIZES: [usize; 9] = [LARGE; 9];
+
+    let io = FaultyIo::new();
+    io.faults.delay_syncs(LATENCY);
+    let options = StoreOptions { segment_bytes: 1 << 20, io: Arc::new(io.clone()), ..StoreOptions::small() };
+    // The real disk's latency would vary. With format 1, the fixture leaves the choice to the store.
+    let mut s = OnDisk::create(tempfile::tempdir_in("/dev/shm").unwrap(), options, 1);
+    s.get().allow_write_once();
+    s.get().allow_places().unwrap();
+
+    let logs = logs(&s, 1);
+    let is_written_once = |sync: Duration| {
+        io.faults.delay_syncs(sync);
+        let before = s.store().stats().written_once_bytes;
+        append(&s, &logs, &SIZES);
+        s.ingest();
+        s.store().stats().written_once_bytes > before
+    };
+
+    // Each segment's kind follows from the one before it.
+    let kinds = [1, 1, 10, 1, 1].map(|factor| is_written_once(LATENCY * factor));
+    assert_eq!(kinds, [false, false, false, true, false]);
+
+    append(&s, &logs, &SIZES);
+    s.crash();
+    s.reopen();
+    assert_has(&*open(&s, 0).0, &SIZES.repeat(6));
+}
+
 /// Stops ingestion after the file is in RocksDB, and before the checkpoint.
 struct FailingDerive(fn() -> StoreError, parking_lot::Mutex<u32>);
 
@@ -153,6 +186,7 @@ fn fail_ingestion(error: fn() -> StoreError) -> (OnDisk, Vec<Arc<dyn Plog>>) {
     s.close();
     s.store = Some(open_log_store(s.path(), s.options.clone(), Arc::new(FailingDerive(error, 0.into()))).unwrap());
     s.get().allow_write_once();
+    s.get().ignore_disk_cost();
     let logs = logs(&s, 1);
     append(&s, &logs, &[LARGE]);
     s.ingest();

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
@@ -21,6 +22,7 @@ pub struct Faults {
     full: AtomicBool,
     writes: AtomicU64,
     syncs: AtomicU64,
+    sync_delay: Mutex<Duration>,
     held: Mutex<bool>,
     released: Condvar,
 }
@@ -41,6 +43,11 @@ impl Faults {
     /// Lets `n` more syncs succeed, then fails all.
     pub fn fail_syncs_after(&self, n: u32) {
         self.syncs_left.store(i64::from(n), Ordering::SeqCst);
+    }
+
+    /// Makes each sync take this much longer.
+    pub fn delay_syncs(&self, delay: Duration) {
+        *self.sync_delay.lock() = delay;
     }
 
     /// Reports no free space, and fails segment creation.
@@ -139,6 +146,9 @@ impl JournalFile for FaultyFile {
         if !spend(&self.faults.syncs_left) {
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
+
+        let delay = *self.faults.sync_delay.lock();
+        std::thread::sleep(delay);
         self.file.sync()?;
         self.faults.syncs.fetch_add(1, Ordering::SeqCst);
         Ok(())

@@ -23,6 +23,7 @@ use crate::log_state::Log;
 use crate::maintenance::pending;
 use crate::rows::Head;
 use crate::workers::committer::Committer;
+use crate::workers::disk_cost::DiskCost;
 
 /// Logs as of the checkpoint.
 pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, StoreError> {
@@ -141,6 +142,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         next_segment,
         incarnation,
         open_block,
+        disk_cost: DiskCost::default(),
     })
 }
 

@@ -9,6 +9,7 @@ use millrace_kv::StoreError;
 use millrace_kv::sync_mark::SyncMark;
 
 use super::commit_delay::CommitDelay;
+use super::disk_cost::DiskCost;
 use crate::api::{FlushPolicy, PlogId};
 use crate::core::Core;
 use crate::journal::frame::Header;
@@ -37,6 +38,7 @@ pub(crate) struct Committer {
     pub incarnation: u64,
     /// The contents of the active segment's last, partial block.
     pub open_block: Vec<u8>,
+    pub disk_cost: DiskCost,
 }
 
 impl Committer {
@@ -136,6 +138,7 @@ impl Committer {
             if sync {
                 file.sync()?;
                 delay.synced(written.elapsed());
+                self.disk_cost.record(started, started.elapsed(), bytes);
                 self.mark.set(scan::mark(self.group + 1, self.incarnation, FlushPolicy::Sync));
             } else if self.core.pool.sealed() > 0 {
                 // The disk is behind. Waiting for it in each group avoids a long wait for a segment.
@@ -174,11 +177,15 @@ impl Committer {
 
     /// Seals the active segment and waits for the next one.
     fn roll(&mut self, need: u64) -> std::io::Result<StoreState> {
-        let write_once = self.active.as_ref().is_some_and(|active| active.predicts_write_once(self.core.has_places()));
+        let mut write_once = false;
         // Sealed first, so that ingestion can free it if it is the only one.
         if let Some(active) = self.active.take() {
+            let suits_disk = self.disk_cost.seal(active.source.usage, Instant::now()) == FileUsage::WriteOnce;
+            let is_forced = self.core.ignores_disk_cost.load(Ordering::Relaxed);
+            write_once = (suits_disk || is_forced) && active.predicts_write_once(self.core.has_places());
             self.core.pool.seal(active);
         }
+
         let Some(source) = self.core.pool.take(need, write_once)? else { return Ok(StoreState::Stopped) };
         self.active = Some(Segment::empty(source, self.next_segment, self.group));
         self.next_segment += 1;

@@ -2,6 +2,7 @@
 
 mod commit_delay;
 pub(crate) mod committer;
+pub(crate) mod disk_cost;
 pub(crate) mod ingester;
 mod ingestion;
 mod segment_files;

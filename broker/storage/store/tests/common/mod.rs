@@ -208,6 +208,7 @@ impl Subject for OnDisk {
         self.store = Some(open_log_store(self.path(), self.options.clone(), Arc::new(LargestBase)).unwrap());
         if self.format >= 2 {
             self.get().allow_write_once();
+            self.get().ignore_disk_cost();
         }
         if self.format >= 3 {
             self.get().allow_places().unwrap();
