@@ -109,6 +109,12 @@ impl<'a> StreamSource<'a> {
         Ok(StreamSource { decoder, window, at: 0, end: 0, consumed: 0, limit })
     }
 
+    /// After [`Source::at_end`]: whether the codec's framing is incomplete. Consumers fail on such a batch. Reading it is no
+    /// error here, because earlier releases have stored truncated lz4 frames.
+    pub fn is_truncated(&self) -> bool {
+        matches!(&self.decoder, Decoder::Lz4(reader) if reader.is_truncated())
+    }
+
     /// Refills the window; false at the end of the stream.
     fn refill(&mut self) -> Result<bool, DecodeError> {
         self.consumed += self.end as u64;

@@ -73,6 +73,11 @@ impl<'a> Reader<'a> {
         Ok(Reader { rest: payload, context: Some(context), is_reusable })
     }
 
+    /// At the end of the stream: whether the frame lacks its end mark or checksum.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.context.is_some()
+    }
+
     fn release(&mut self) {
         if let Some(context) = self.context.take().filter(|_| self.is_reusable) {
             // Fails only while the thread ends.

@@ -91,6 +91,7 @@ fn check(
             let mut source = StreamSource::new(codec, view.payload(), limit.min(max_scanned)).map_err(malformed)?;
             match validate_records(&mut source, view, spec) {
                 Err(AppendError::DecompressionLimitExceeded) if max_scanned < limit => return Ok(None),
+                Ok(_) if source.is_truncated() => return Err(malformed(DecodeError::Compression)),
                 summary => summary?,
             }
         }

@@ -80,6 +80,20 @@ fn valid_batches_of_every_codec_pass() {
 }
 
 #[test]
+fn a_truncated_payload_is_rejected_in_every_codec() {
+    for codec in Compression::ALL {
+        let whole = encode(codec, &entries(3));
+        let payload = BatchView::new(&whole).unwrap().payload();
+        let header = BatchHeader { attributes: codec.id().into(), ..BatchHeader::new(3, NOW) };
+        assert!(check(&mut header.encode(payload)).is_ok());
+
+        for len in 0..payload.len() {
+            assert!(is_invalid(check(&mut header.encode(&payload[..len]))), "{codec:?}, {len} of {}", payload.len());
+        }
+    }
+}
+
+#[test]
 fn errors_match_kafka() {
     assert!(is_invalid(check(&mut BytesMut::new())));
     assert!(is_invalid(check(&mut forged(|f| f.base_offset = 1))));
