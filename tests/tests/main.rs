@@ -50,6 +50,7 @@ mod schema_registry;
 mod share_groups;
 // Release builds cannot inject a panic.
 #[cfg(debug_assertions)]
+mod streamed_fetches;
 mod supervision;
 mod terraform;
 mod tiering;

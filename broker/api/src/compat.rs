@@ -48,6 +48,25 @@ pub(crate) mod in_error_codes {
     pub use crate::error_codes::{ProduceError as Refusal, invalid_batch as not_one_batch};
 }
 
+pub(crate) mod in_fetch {
+    use millrace_wire::fetch::FetchResponse;
+    use millrace_wire::messages::FetchRequest;
+
+    use crate::{Cx, Response};
+
+    pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<FetchResponse>> + Send + 'static {
+        let served = crate::handlers::fetch::serve(cx, request, false);
+        async move {
+            match served.await {
+                Response::Send(streamed) => Response::Send(streamed.response),
+                Response::SendAndClose(streamed, reason) => Response::SendAndClose(streamed.response, reason),
+                Response::NoResponse => Response::NoResponse,
+                Response::Close(reason) => Response::Close(reason),
+            }
+        }
+    }
+}
+
 pub(crate) mod in_topic_metadata {
     pub use crate::topic_metadata::ListenerView as Reachable;
 }

@@ -9,8 +9,10 @@ use millrace_core::fetch_sessions::{IdlePartition, PartitionRequest};
 use millrace_metadata::error::ErrorCode;
 use millrace_net::ResponseMemory;
 use millrace_replica::{
-    ChangeFeed, CompletedTxn, DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader, Subscriber,
+    ChangeFeed, CompletedTxn, DeferredBatches, DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError,
+    Reader, Subscriber,
 };
+use millrace_wire::{Deferred, DeferredBytes};
 use tokio::time::Instant;
 
 use crate::error_codes;
@@ -71,6 +73,8 @@ pub struct PartitionRead {
     paused: bool,
     /// Whether the records count against [`Limits::throttled_bytes`].
     throttled: bool,
+    /// Whether records may be read while the response is sent.
+    may_defer: bool,
     /// The preferred read replica (KIP-392).
     preferred_replica: Option<i32>,
     /// The follower's change feed, and the partition's slot in it.
@@ -101,6 +105,12 @@ impl PartitionRead {
         Self { throttled, ..self }
     }
 
+    /// If set, a large read returns [`ReadResult::deferred`] instead of batches.
+    #[must_use]
+    pub(crate) fn may_defer(self, may_defer: bool) -> Self {
+        Self { may_defer, ..self }
+    }
+
     /// Redirects the consumer to another replica and reads no records.
     #[must_use]
     pub fn preferred_replica(self, preferred_replica: Option<i32>) -> Self {
@@ -120,6 +130,7 @@ impl PartitionRead {
             looked_up: true,
             paused: false,
             throttled: false,
+            may_defer: false,
             preferred_replica: None,
             feed: None,
         }
@@ -142,7 +153,9 @@ pub struct ReadResult {
     pub aborted: Vec<CompletedTxn>,
     /// Complete record batches.
     pub batches: Vec<Bytes>,
-    /// Total size of `batches`.
+    /// Batches that are read while the response is sent.
+    pub(crate) deferred: Vec<Deferred>,
+    /// Total size of all batches.
     pub bytes: usize,
     /// The preferred read replica. If set, no records were read.
     pub preferred_replica: Option<i32>,
@@ -169,6 +182,7 @@ impl ReadResult {
             has_aborted_list,
             aborted: Vec::new(),
             batches: Vec::new(),
+            deferred: Vec::new(),
             bytes: 0,
             preferred_replica: None,
             needs_leader_check: false,
@@ -189,6 +203,7 @@ impl ReadResult {
             has_aborted_list: isolation == Isolation::ReadCommitted,
             aborted: data.aborted,
             batches: data.batches,
+            deferred: Vec::new(),
             bytes: data.bytes,
             preferred_replica: None,
             needs_leader_check: false,
@@ -207,6 +222,28 @@ impl ReadResult {
     /// Whether the result completes the fetch regardless of `min_bytes`.
     pub fn is_urgent(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some() || self.preferred_replica.is_some()
+    }
+}
+
+struct Step(Box<dyn DeferredBatches>);
+
+impl std::fmt::Debug for Step {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} bytes up to offset {}", self.0.bytes(), self.0.last_offset())
+    }
+}
+
+impl DeferredBytes for Step {
+    fn size(&self) -> usize {
+        self.0.bytes()
+    }
+
+    fn read_cached(&self) -> Option<Vec<Bytes>> {
+        self.0.read_cached()
+    }
+
+    fn read(&self) -> std::io::Result<Vec<Bytes>> {
+        self.0.read().map_err(std::io::Error::other)
     }
 }
 
@@ -354,8 +391,8 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
     };
 
     let is_consumer = !matches!(limits.requester, Requester::Replica { .. });
-    match partition.read(spec).await {
-        Ok(data) => {
+    match partition.read_or_defer(spec, item.may_defer).await {
+        Ok((data, steps)) => {
             // The remaining bytes were zero or less than the next batch.
             let more = remaining < max_bytes || partition.log_end_offset() > item.params.offset;
             let starved = data.bytes == 0 && !at_least_one && more;
@@ -364,6 +401,7 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
 
             ReadResult {
                 available: if is_truncated { data.bytes.max(max_bytes) } else { data.bytes },
+                deferred: steps.into_iter().map(|step| Arc::new(Step(step)) as Deferred).collect(),
                 starved,
                 needs_leader_check,
                 preferred_replica: item.preferred_replica,

@@ -1,7 +1,7 @@
 //! Sets `throttle_time_ms` in responses: the time for which the connection is muted (KIP-219).
 
 use millrace_wire::extensions::*;
-use millrace_wire::fetch::FetchResponse;
+use millrace_wire::fetch::StreamedFetchResponse;
 use millrace_wire::messages::*;
 
 #[diagnostic::on_unimplemented(message = "add {Self} to one of the lists in broker/api/src/throttle_time.rs")]
@@ -10,9 +10,9 @@ pub trait SetThrottleTime {
     fn set_throttle_time(&mut self, ms: i32);
 }
 
-impl SetThrottleTime for FetchResponse {
+impl SetThrottleTime for StreamedFetchResponse {
     fn set_throttle_time(&mut self, ms: i32) {
-        self.throttle_ms = ms;
+        self.response.throttle_ms = ms;
     }
 }
 

@@ -10,9 +10,17 @@ use tempfile::TempDir;
 const MEMORY: &str = "/dev/shm";
 /// A container's default has 64 MiB.
 const MIN_MEMORY_BYTES: u64 = 2 << 30;
-/// Prefixes of the tests that stay on the disk: those of its failures, and those whose pods have their own `/dev`.
-const ON_DISK: [&str; 6] =
-    ["chaos::", "cluster::a_follower_with_a_slow_disk", "crash::", "damage::", "kubernetes::", "write_once::"];
+/// Prefixes of the tests that stay on the disk: those of its failures and its page cache, and those whose pods have their
+/// own `/dev`.
+const ON_DISK: [&str; 7] = [
+    "chaos::",
+    "cluster::a_follower_with_a_slow_disk",
+    "crash::",
+    "damage::",
+    "kubernetes::",
+    "streamed_fetches::",
+    "write_once::",
+];
 /// Exceptions that expect no finding from `millrace doctor`, or set the disk's latency themselves.
 const IN_MEMORY: [&str; 2] = ["damage::space::every_replica_erases", "write_once::a_slow_disk"];
 

@@ -16,6 +16,7 @@ use millrace_replica::{ChangeFeed, CompletedTxn, DelayedFetch, Isolation, Partit
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{
     AbortedTransaction, EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint,
+    StreamedFetchResponse,
 };
 use millrace_wire::follower_fetch::REPAIR_REPLICA_ID;
 use millrace_wire::messages::FetchRequest;
@@ -43,8 +44,21 @@ const CONSUMER: i32 = -1;
 /// The `isolation_level` value for `read_committed`.
 const READ_COMMITTED: i8 = 1;
 
+pub(crate) fn stream(
+    cx: Cx,
+    request: FetchRequest,
+) -> impl Future<Output = Response<StreamedFetchResponse>> + Send + 'static {
+    // A front end would report a closed connection to its own client.
+    let may_defer = cx.conn.accepts_deferred() && !cx.claims_front_end();
+    serve(cx, request, may_defer)
+}
+
 /// Updates the fetch session in arrival order. The future reads and waits.
-pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<FetchResponse>> + Send + 'static {
+pub(crate) fn serve(
+    cx: Cx,
+    request: FetchRequest,
+    may_defer: bool,
+) -> impl Future<Output = Response<StreamedFetchResponse>> + Send + 'static {
     let replica = replica_id(&cx, &request);
     // Any client can claim a replica id. Only authorized brokers may evict other sessions and bypass quotas.
     let is_broker = replica >= 0 && cx.allows_cluster_wide(Operation::ClusterAction);
@@ -57,6 +71,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
         rotation: request.session_epoch,
         throttle: ReplicationThrottle::default(),
         rack: rack(&cx, &request, replica),
+        may_defer: may_defer && replica == CONSUMER,
     };
 
     if is_broker && opened.is_ok() {
@@ -83,7 +98,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
                 }
             }
             Err((error, reason)) => {
-                let response = FetchResponse { error: error.code(), ..FetchResponse::default() };
+                let response = FetchResponse { error: error.code(), ..FetchResponse::default() }.into();
                 match reason {
                     None => Response::Send(response),
                     Some(reason) => Response::SendAndClose(response, reason),
@@ -136,6 +151,8 @@ struct FetchParams {
     throttle: ReplicationThrottle,
     /// The consumer's rack, if it should be redirected to a replica there.
     rack: Option<String>,
+    /// Whether records may be read while the response is sent.
+    may_defer: bool,
 }
 
 impl FetchParams {
@@ -289,7 +306,7 @@ fn topic_key(name: &str, id: Uuid, by_topic_id: bool) -> TopicKey {
     if by_topic_id { TopicKey::Id(topic_id(id)) } else { TopicKey::Name(name.into()) }
 }
 
-async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> FetchResponse {
+async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> StreamedFetchResponse {
     if let Some(feed) = context.feed() {
         return fetch_for_follower(cx, context, &feed, params).await;
     }
@@ -375,7 +392,7 @@ async fn fetch_for_follower(
     mut context: FetchContext,
     feed: &Arc<ChangeFeed>,
     mut params: FetchParams,
-) -> FetchResponse {
+) -> StreamedFetchResponse {
     let deadline = Instant::now() + params.limits.max_wait;
     params.throttle = ReplicationThrottle::now(cx);
     let mut slots = context.due();
@@ -468,7 +485,7 @@ fn outcome(found: &ReadResult) -> Outcome {
     Outcome {
         high_watermark: found.high_watermark,
         log_start: found.log_start_offset,
-        data: !found.batches.is_empty(),
+        data: found.bytes > 0,
         error: found.error != ErrorCode::None,
         urgent: found.diverging.is_some() || found.preferred_replica.is_some(),
     }
@@ -490,6 +507,7 @@ fn items(cx: &Cx, context: &mut FetchContext, targets: &Targets, params: &FetchP
             Ok(topic) => item(cx, topic, target, params)
                 .paused(params.is_paused(&image, topic, target))
                 .throttled(has_rate && params.is_throttled(&image, topic, target))
+                .may_defer(params.may_defer)
                 .with_feed(feed.clone().map(|feed| (feed, target.slot))),
         })
         .collect()
@@ -563,25 +581,27 @@ fn preferred_read_replica(cx: &Cx, partition: &Partition, offset: i64, rack: &st
     candidates.max_by_key(|replica| (replica.end, replica.caught_up_ms, replica.id)).map(|replica| replica.id)
 }
 
-fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadResult>) -> FetchResponse {
+fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadResult>) -> StreamedFetchResponse {
     let mut response = FetchResponse {
         error: verdict.error.map_or(ErrorCode::None, error_codes::fetch_session).code(),
         session_id: verdict.session_id,
         ..FetchResponse::default()
     };
     if verdict.error.is_some() {
-        return response;
+        return response.into();
     }
 
+    let mut deferred = Vec::new();
     let mut hints = LeaderHints { cx, image: None, nodes: Vec::new() };
     let mut last_topic = None;
-    for (index, (target, found)) in targets.partitions.iter().zip(found).enumerate() {
+    for (index, (target, mut found)) in targets.partitions.iter().zip(found).enumerate() {
         if verdict.included.as_ref().is_some_and(|answer| !answer[index]) {
             continue;
         }
 
         let topic = &targets.topics[target.topic as usize];
         let leader = hints.leader(topic, target.partition, found.error);
+        deferred.push(std::mem::take(&mut found.deferred));
         let partition = partition(cx.version(), target.partition, found, leader);
         if last_topic != Some(target.topic) {
             response.topics.push(empty_topic(topic));
@@ -593,7 +613,7 @@ fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadR
     }
 
     response.node_endpoints = hints.nodes;
-    response
+    StreamedFetchResponse { response, deferred }
 }
 
 fn empty_topic(topic: &TargetTopic) -> FetchTopic {
@@ -685,3 +705,6 @@ pub fn refuse(request: &FetchRequest, version: i16, error: ErrorCode) -> FetchRe
 fn refused_partition(index: i32, error: ErrorCode) -> FetchPartition {
     FetchPartition { aborted: Some(Vec::new()), ..FetchPartition::empty(index, error.code()) }
 }
+
+#[doc(hidden)]
+pub use crate::compat::in_fetch::*;

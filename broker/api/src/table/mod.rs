@@ -129,8 +129,18 @@ impl Row {
     }
 }
 
+/// The function `handle` of a row's module, unless the row names another.
+macro_rules! handler {
+    ($module:ident) => {
+        $module::handle
+    };
+    ($module:ident $function:ident) => {
+        $module::$function
+    };
+}
+
 macro_rules! rows {
-    ($($request:ty => $module:ident, $min:literal..=$max:literal, $access:ident, $rule:expr, $load:ident;)*) => {
+    ($($request:ty => $module:ident $(::$function:ident)?, $min:literal..=$max:literal, $access:ident, $rule:expr, $load:ident;)*) => {
         /// All served APIs, by ascending key.
         pub static ROWS: &[Row] = &[$(Row {
             key: <$request as WireRequest>::KEY,
@@ -141,8 +151,8 @@ macro_rules! rows {
             access: Access::$access,
             acls: $rule,
             load: Load::$load,
-            on_controller: runs_on_controller(&$module::handle),
-            start: |cx, body| start(cx, body, $module::handle),
+            on_controller: runs_on_controller(&handler!($module $($function)?)),
+            start: |cx, body| start(cx, body, handler!($module $($function)?)),
             refuse: |cx, body, error| refuse_with(cx, body, error, $module::refuse),
         },)*];
     };
@@ -150,7 +160,7 @@ macro_rules! rows {
 
 rows! {
     ProduceRequest => produce, 3..=13, Authenticated, Rule::Each(&[(Write, Topic), (Write, TransactionalId)]), PRODUCE;
-    FetchRequest => fetch, 4..=18, Authenticated, Rule::Each(&[(Read, Topic), (ClusterAction, Cluster)]), FETCH;
+    FetchRequest => fetch::stream, 4..=18, Authenticated, Rule::Each(&[(Read, Topic), (ClusterAction, Cluster)]), FETCH;
     ListOffsetsRequest => list_offsets, 1..=11, Authenticated, Rule::Each(&[(Describe, Topic)]), LISTS;
     MetadataRequest => metadata, 0..=13, Authenticated, Rule::Each(&[(Describe, Topic), (Create, Topic), (Create, Cluster)]), LISTS;
     OffsetCommitRequest => offset_commit, 2..=10, Authenticated, Rule::Each(&[(Read, Group), (Read, Topic)]), LISTS;

@@ -38,7 +38,7 @@ thread_local! {
 /// Releases the memory accounted to unsent responses.
 impl<IO, S: Service> Drop for Connection<IO, S> {
     fn drop(&mut self) {
-        let unwritten = self.send_queue.bytes();
+        let unwritten = self.send_queue.memory();
         self.shared.service.answer_memory().remove(unwritten);
     }
 }
@@ -84,6 +84,8 @@ where
     S: Service,
 {
     pub fn new(io: IO, conn: Arc<Conn>, shared: Arc<Shared<S>>) -> Self {
+        conn.accept_deferred();
+
         let now = Instant::now();
         let times = shared.times;
         let first_check = if conn.is_authenticated() { times.idle } else { times.idle.min(times.auth) };
@@ -148,7 +150,7 @@ where
             if !(self.poll_send(cx)? || progress) {
                 return Ok(());
             }
-            if must_yield {
+            if must_yield || self.now - began > POLL_TIME {
                 cx.waker().wake_by_ref();
                 return Ok(());
             }
@@ -191,8 +193,9 @@ where
         match outcome {
             Outcome::Send(frame) => {
                 self.timings.respond(frame.len());
-                self.shared.service.answer_memory().add(frame.len());
+                let before = self.send_queue.memory();
                 self.send_queue.push(frame);
+                self.shared.service.answer_memory().add(self.send_queue.memory() - before);
                 Ok(())
             }
             Outcome::Last(frame, reason) => {
@@ -244,6 +247,11 @@ where
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
         let mut sent = 0;
         while !self.send_queue.is_empty() {
+            // One step at a time, so that the caller can yield.
+            if self.send_queue.starts_deferred() && (sent > 0 || !self.poll_deferred(cx)?) {
+                break;
+            }
+
             match self.send_queue.poll_write(cx, &mut self.io) {
                 Poll::Ready(Ok(written)) => {
                     sent += written;
@@ -270,6 +278,19 @@ where
             self.count_written(sent);
         }
         Ok(sent > 0)
+    }
+
+    /// Whether the next step of a response has been read.
+    fn poll_deferred(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
+        let before = self.send_queue.memory();
+        match self.send_queue.poll_read_deferred(cx) {
+            Poll::Ready(Ok(())) => {
+                self.shared.service.answer_memory().add(self.send_queue.memory() - before);
+                Ok(true)
+            }
+            Poll::Ready(Err(error)) => Err(CloseReason::Refused(format!("cannot complete a response: {error}"))),
+            Poll::Pending => Ok(false),
+        }
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {

@@ -48,6 +48,7 @@ pub struct Conn {
     held: AtomicBool,
     redirected: AtomicBool,
     closed_by_peer: AtomicBool,
+    accepts_deferred: AtomicBool,
     /// Set on SASL listeners.
     sasl: Option<Mutex<Session>>,
 }
@@ -106,6 +107,7 @@ impl Conn {
             held: AtomicBool::new(false),
             redirected: AtomicBool::new(false),
             closed_by_peer: AtomicBool::new(false),
+            accepts_deferred: AtomicBool::new(false),
             sasl: None,
         }
     }
@@ -117,6 +119,15 @@ impl Conn {
 
     pub(crate) fn set_closed_by_peer(&self) {
         self.closed_by_peer.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether responses may have deferred parts. A caller of [`crate::Service::dispatch`] that sends them itself gets none.
+    pub fn accepts_deferred(&self) -> bool {
+        self.accepts_deferred.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn accept_deferred(&self) {
+        self.accepts_deferred.store(true, Ordering::Relaxed);
     }
 
     /// Attaches the SASL session that authenticates the client.

@@ -3,6 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::codec::{CodecError, MAX_HEADER_BYTES, begin_response};
+use crate::deferred::Deferred;
 use crate::frame::Frame;
 use crate::message::WireResponse;
 use crate::vectored::Segments;
@@ -121,18 +122,38 @@ pub struct NodeEndpoint {
     pub rack: Option<String>,
 }
 
+/// A Fetch response with further records that are read while it is sent.
+#[derive(Debug, Default)]
+pub struct StreamedFetchResponse {
+    pub response: FetchResponse,
+    /// What follows the `records` of each partition, in the response's order.
+    pub deferred: Vec<Vec<Deferred>>,
+}
+
+impl From<FetchResponse> for StreamedFetchResponse {
+    fn from(response: FetchResponse) -> Self {
+        Self { response, deferred: Vec::new() }
+    }
+}
+
 impl WireResponse for FetchResponse {
     fn encode_frame(self, api_key: i16, version: i16, correlation_id: i32) -> Result<Frame, CodecError> {
-        let partitions: usize = self.topics.iter().map(|t| t.partitions.len()).sum();
+        StreamedFetchResponse::from(self).encode_frame(api_key, version, correlation_id)
+    }
+}
+
+impl WireResponse for StreamedFetchResponse {
+    fn encode_frame(self, api_key: i16, version: i16, correlation_id: i32) -> Result<Frame, CodecError> {
+        let partitions: usize = self.response.topics.iter().map(|t| t.partitions.len()).sum();
         let mut out = Segments::with_capacity(MAX_HEADER_BYTES + 64 + partitions * PARTITION_BYTES);
         begin_response(&mut out.fixed, api_key, version, correlation_id);
-        self.put(&mut out, version);
+        self.response.put(&mut out, version, &mut self.deferred.into_iter());
         out.into_frame()
     }
 }
 
 impl FetchResponse {
-    fn put(self, out: &mut Segments, version: i16) {
+    fn put(self, out: &mut Segments, version: i16, deferred: &mut impl Iterator<Item = Vec<Deferred>>) {
         let flexible = version >= FIRST_FLEXIBLE;
         out.fixed.put_i32(self.throttle_ms);
         if version >= FIRST_WITH_SESSION {
@@ -141,7 +162,7 @@ impl FetchResponse {
         }
         put_count(&mut out.fixed, self.topics.len(), flexible);
         for topic in self.topics {
-            topic.put(out, version);
+            topic.put(out, version, deferred);
         }
         if flexible {
             put_endpoints(&mut out.fixed, &self.node_endpoints, version);
@@ -150,7 +171,7 @@ impl FetchResponse {
 }
 
 impl FetchTopic {
-    fn put(self, out: &mut Segments, version: i16) {
+    fn put(self, out: &mut Segments, version: i16, deferred: &mut impl Iterator<Item = Vec<Deferred>>) {
         let flexible = version >= FIRST_FLEXIBLE;
         if version >= FIRST_WITH_TOPIC_ID {
             out.fixed.put_slice(&self.id);
@@ -162,7 +183,7 @@ impl FetchTopic {
 
         put_count(&mut out.fixed, self.partitions.len(), flexible);
         for partition in self.partitions {
-            partition.put(out, version);
+            partition.put(out, version, deferred.next().unwrap_or_default());
         }
         if flexible {
             out.fixed.put_u8(0);
@@ -171,9 +192,9 @@ impl FetchTopic {
 }
 
 impl FetchPartition {
-    fn put(self, out: &mut Segments, version: i16) {
+    fn put(self, out: &mut Segments, version: i16, deferred: Vec<Deferred>) {
         let flexible = version >= FIRST_FLEXIBLE;
-        let record_bytes = self.record_bytes();
+        let record_bytes = self.record_bytes() + deferred.iter().map(|piece| piece.size()).sum::<usize>();
         let buf = &mut out.fixed;
         buf.put_i32(self.index);
         buf.put_i16(self.error);
@@ -188,6 +209,7 @@ impl FetchPartition {
         }
         put_count(buf, record_bytes, flexible);
         out.put_records(self.records);
+        out.put_deferred(deferred);
         if flexible {
             put_partition_tags(&mut out.fixed, self.diverging, self.current_leader);
         }

@@ -1,5 +1,7 @@
 use super::*;
 use crate::codec::encode_response;
+use crate::deferred::DeferredBytes;
+use crate::frame::Part;
 use crate::kp::messages::fetch_response as theirs;
 use crate::kp::messages::{BrokerId, FetchResponse as CrateResponse, TopicName};
 use crate::kp::protocol::StrBytes;
@@ -130,6 +132,46 @@ proptest! {
         let frame = response.encode_frame(KEY, version, 42).unwrap();
         prop_assert_eq!(frame.len(), expected.len());
         prop_assert_eq!(frame.to_vec(), expected.to_vec());
+    }
+
+    #[test]
+    fn deferred_records_take_the_place_of_the_others(mut response in arb_response(), version in 4i16..=18, kept in 0..3usize) {
+        let expected = response.clone().encode_frame(KEY, version, 42).unwrap().to_vec();
+
+        let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        let later = partitions.map(|partition| partition.records.split_off(kept.min(partition.records.len())));
+        let deferred = later.map(|records| records.into_iter().map(Later::deferred).collect()).collect();
+        let frame = StreamedFetchResponse { response, deferred }.encode_frame(KEY, version, 42).unwrap();
+        prop_assert_eq!(frame.len(), expected.len());
+
+        let pieces = frame.into_parts().flat_map(|part| match part {
+            Part::Bytes(bytes) => vec![bytes],
+            Part::Deferred(deferred) => deferred.read().unwrap(),
+        });
+        prop_assert_eq!(pieces.collect::<Vec<_>>().concat(), expected);
+    }
+}
+
+#[derive(Debug)]
+struct Later(Bytes);
+
+impl Later {
+    fn deferred(bytes: Bytes) -> Deferred {
+        std::sync::Arc::new(Later(bytes))
+    }
+}
+
+impl DeferredBytes for Later {
+    fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    fn read_cached(&self) -> Option<Vec<Bytes>> {
+        None
+    }
+
+    fn read(&self) -> std::io::Result<Vec<Bytes>> {
+        Ok(vec![self.0.clone()])
     }
 }
 

@@ -6,6 +6,7 @@ pub mod client;
 pub mod codec;
 mod compat;
 mod declare;
+mod deferred;
 pub mod extensions;
 pub mod fetch;
 pub mod follower_fetch;
@@ -25,6 +26,7 @@ pub mod write;
 
 pub use client::{Client, ClientError};
 pub use codec::{CodecError, decode_request, decode_response, encode_response};
+pub use deferred::{Deferred, DeferredBytes};
 pub use frame::Frame;
 pub use header::RequestHeader;
 pub use kafka_protocol as kp;

@@ -4,6 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use millrace_schema::{Format, Output, Value};
 
 use crate::codec::{CodecError, begin_response, finish_size};
+use crate::deferred::Deferred;
 use crate::frame::Frame;
 use crate::header::response_header_version;
 use crate::message::WireResponse;
@@ -27,12 +28,14 @@ impl<R: Value + Send + 'static> WireResponse for Vectored<R> {
 /// Fixed fields and record sets, in wire order.
 pub(crate) struct Segments {
     done: Vec<Bytes>,
+    /// Each follows that many of `done`.
+    deferred: Vec<(usize, Deferred)>,
     pub fixed: BytesMut,
 }
 
 impl Segments {
     pub fn with_capacity(capacity: usize) -> Self {
-        Self { done: Vec::new(), fixed: BytesMut::with_capacity(capacity) }
+        Self { done: Vec::new(), deferred: Vec::new(), fixed: BytesMut::with_capacity(capacity) }
     }
 
     pub fn put_records(&mut self, records: impl IntoIterator<Item = Bytes>) {
@@ -40,12 +43,23 @@ impl Segments {
             if piece.len() < INLINE_BELOW {
                 self.fixed.put_slice(&piece);
             } else {
-                let before = self.fixed.split();
-                if !before.is_empty() {
-                    self.done.push(before.freeze());
-                }
+                self.end_fixed();
                 self.done.push(piece);
             }
+        }
+    }
+
+    pub fn put_deferred(&mut self, records: Vec<Deferred>) {
+        for piece in records {
+            self.end_fixed();
+            self.deferred.push((self.done.len(), piece));
+        }
+    }
+
+    fn end_fixed(&mut self) {
+        let before = self.fixed.split();
+        if !before.is_empty() {
+            self.done.push(before.freeze());
         }
     }
 
@@ -56,7 +70,8 @@ impl Segments {
             return Ok(Frame::single(self.fixed.freeze()));
         }
 
-        let following = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
+        let deferred: usize = self.deferred.iter().map(|(_, piece)| piece.size()).sum();
+        let following = self.done[1..].iter().map(Bytes::len).sum::<usize>() + deferred + self.fixed.len();
         let first = std::mem::take(&mut self.done[0]);
         // The first segment is uniquely owned, so this does not copy.
         let mut first = BytesMut::from(first);
@@ -65,7 +80,7 @@ impl Segments {
         if !self.fixed.is_empty() {
             self.done.push(self.fixed.freeze());
         }
-        Ok(Frame::from_segments(self.done))
+        Ok(Frame::with_deferred(self.done, self.deferred))
     }
 }
 

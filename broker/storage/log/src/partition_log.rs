@@ -8,7 +8,9 @@ use bytes::{Bytes, BytesMut};
 use millrace_metadata::config::{SchemaValidation, TopicConfig};
 use millrace_metadata::tiering::RemoteHead;
 use millrace_records::batch::{self, BatchView, NO_TIMESTAMP};
-use millrace_store::{Batch, BatchMeta, Bounds, Extent, KvBatch, Plog, ReadChunk, ReadSpec, StoreError, TailRead};
+use millrace_store::{
+    Batch, BatchMeta, Bounds, CachedRead, Extent, KvBatch, Plog, ReadChunk, ReadSpec, StoreError, TailRead,
+};
 use parking_lot::{Mutex, MutexGuard};
 
 pub use crate::append::{Appended, FollowerAppended, Incoming, LeaderAppend};
@@ -315,6 +317,13 @@ impl PartitionLog {
         let location = self.location.load();
         Self::check_range(location.plog.bounds(), spec.from).ok()?;
         location.plog.read_cached(spec)
+    }
+
+    /// See [`Plog::read_or_defer`]. On `None`, use [`PartitionLog::read`].
+    pub fn read_or_defer(&self, spec: ReadSpec) -> Option<CachedRead> {
+        let location = self.location.load();
+        Self::check_range(location.plog.bounds(), spec.from).ok()?;
+        location.plog.read_or_defer(spec)
     }
 
     /// Reads from memory or disk; may block on disk.

@@ -69,6 +69,7 @@ pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{
     Appended, CompletedTxn, DirSetup, EpochEnd, LogDerive, LogDir, Origin, Producer, RecordError, TxnGuard,
 };
+pub use millrace_store::DeferredBatches;
 pub use move_task::{MoveStep, MoveTask};
 pub use partition::{AppendCx, Partition, ProducerInfo};
 pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};

@@ -8,7 +8,7 @@ use millrace_metadata::NodeId;
 use millrace_metadata::features::{LINKS, MILLRACE_VERSION};
 use millrace_metadata::tiering::RemoteHead;
 use millrace_records::BatchView;
-use millrace_store::{ReadChunk, ReadSpec, TailRead};
+use millrace_store::{CachedRead, DeferredBatches, ReadChunk, ReadSpec, TailRead};
 
 use crate::change_feed::Subscriber;
 use crate::error::ReadError;
@@ -106,29 +106,51 @@ where
 }
 
 /// Changes threads only if the read is large or must wait for the disk.
-async fn read_stored(log: Arc<PartitionLog>, spec: ReadSpec) -> Result<ReadChunk, ReadError> {
-    let cached = if spec.max_bytes <= MAX_INLINE_BYTES { log.read_cached(spec) } else { None };
-    let Some(chunk) = cached else { return run_blocking(move || Ok(log.read(spec)?)).await };
+async fn read_stored(log: Arc<PartitionLog>, spec: ReadSpec, may_defer: bool) -> Result<CachedRead, ReadError> {
+    let cached = if spec.max_bytes > MAX_INLINE_BYTES {
+        None
+    } else if may_defer {
+        log.read_or_defer(spec)
+    } else {
+        log.read_cached(spec).map(CachedRead::Batches)
+    };
+    let Some(read) = cached else { return run_blocking(move || Ok(CachedRead::Batches(log.read(spec)?))).await };
 
     // A fetch of many partitions must not keep the thread from other connections.
-    if chunk.bytes >= YIELD_BYTES {
+    if matches!(&read, CachedRead::Batches(chunk) if chunk.bytes >= YIELD_BYTES) {
         tokio::task::yield_now().await;
     } else {
         tokio::task::coop::consume_budget().await;
     }
-    Ok(chunk)
+    Ok(read)
 }
 
 impl Partition {
     /// Reads from memory and the page cache inline, and from disk on a blocking thread.
-    pub async fn read(&self, mut spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
+    pub async fn read(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
+        Ok(self.read_or_defer(spec, false).await?.0)
+    }
+
+    /// If `may_defer`, a large read returns steps instead of [`FetchData::batches`]. The other fields cover them.
+    pub async fn read_or_defer(
+        &self,
+        mut spec: FetchSpec<'_>,
+        may_defer: bool,
+    ) -> Result<(FetchData, Vec<Box<dyn DeferredBatches>>), ReadError> {
         loop {
             let log = self.log().clone();
             let local_start = self.tiered_local_start();
+            let mut deferred = Vec::new();
             let found = match self.begin_read(spec) {
-                Ok(ReadStep::Disk(data, read)) => {
-                    read_stored(log, read).await.map(|chunk| with_batches(data, chunk, read))
-                }
+                Ok(ReadStep::Disk(data, read)) => match read_stored(log, read, may_defer).await {
+                    Ok(CachedRead::Batches(chunk)) => Ok(with_batches(data, chunk, read)),
+                    Ok(CachedRead::Deferred(steps)) => {
+                        deferred = steps;
+                        let bytes = deferred.iter().map(|step| step.bytes()).sum();
+                        Ok(FetchData { bytes, is_truncated: true, ..data })
+                    }
+                    Err(error) => Err(error),
+                },
                 Ok(ReadStep::Load) => {
                     run_blocking(move || Ok(log.load()?)).await?;
                     continue;
@@ -137,13 +159,13 @@ impl Partition {
                     spec = FetchSpec { offset, last_fetched_epoch: -1, ..spec };
                     continue;
                 }
-                Ok(ReadStep::Remote(data)) => return Ok(data),
+                Ok(ReadStep::Remote(data)) => return Ok((data, deferred)),
                 Ok(ReadStep::Done(data)) => Ok(data),
                 Err(error) => Err(error),
             };
 
-            if let Some(result) = self.finish_read(&spec, local_start, found) {
-                return result;
+            if let Some(result) = self.finish_read(&spec, local_start, found, &deferred) {
+                return Ok((result?, deferred));
             }
         }
     }
@@ -169,7 +191,7 @@ impl Partition {
                 Err(error) => Err(error),
             };
 
-            if let Some(result) = self.finish_read(&spec, local_start, found) {
+            if let Some(result) = self.finish_read(&spec, local_start, found, &[]) {
                 return result;
             }
         }
@@ -186,8 +208,9 @@ impl Partition {
         spec: &FetchSpec<'_>,
         local_start: Option<i64>,
         found: Result<FetchData, ReadError>,
+        deferred: &[Box<dyn DeferredBatches>],
     ) -> Option<Result<FetchData, ReadError>> {
-        let found = found.and_then(|data| self.with_aborted(spec, data));
+        let found = found.and_then(|data| self.with_aborted(spec, data, deferred));
         let now = self.tiered_local_start();
         let is_evicted = now != local_start && now > Some(spec.offset);
         if is_evicted { None } else { Some(self.redirect_to_leader(spec, found)) }
@@ -250,11 +273,19 @@ impl Partition {
     }
 
     /// Runs after the read, because the cleaner forgets an aborted transaction before it removes its marker.
-    fn with_aborted(&self, spec: &FetchSpec<'_>, data: FetchData) -> Result<FetchData, ReadError> {
-        let last = data.batches.last().and_then(|bytes| BatchView::new(bytes));
+    fn with_aborted(
+        &self,
+        spec: &FetchSpec<'_>,
+        data: FetchData,
+        deferred: &[Box<dyn DeferredBatches>],
+    ) -> Result<FetchData, ReadError> {
+        let last = match deferred.last() {
+            Some(step) => Some(step.last_offset()),
+            None => data.batches.last().and_then(|bytes| BatchView::new(bytes)).map(|batch| batch.last_offset()),
+        };
         let Some(last) = last.filter(|_| spec.isolation == Isolation::ReadCommitted) else { return Ok(data) };
         // Only a truncation unloads the state.
-        let aborted = self.log().aborted_txns(spec.offset, last.last_offset() + 1).ok_or(ReadError::NotLeader)?;
+        let aborted = self.log().aborted_txns(spec.offset, last + 1).ok_or(ReadError::NotLeader)?;
         // Retention may have deleted the records, and with them their aborted transactions.
         self.log().check_offset(spec.offset)?;
         Ok(FetchData { aborted, ..data })

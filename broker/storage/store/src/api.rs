@@ -108,6 +108,23 @@ pub enum TailRead {
     Miss,
 }
 
+/// The result of [`Plog::read_or_defer`].
+pub enum CachedRead {
+    Batches(ReadChunk),
+    /// In offset order; never empty.
+    Deferred(Vec<Box<dyn DeferredBatches>>),
+}
+
+/// Consecutive batches that a read has selected. Reading them later returns the same bytes, or fails.
+pub trait DeferredBatches: Send + Sync {
+    fn bytes(&self) -> usize;
+    fn last_offset(&self) -> i64;
+    /// Never waits for the disk. `None` means: use [`DeferredBatches::read`].
+    fn read_cached(&self) -> Option<Vec<Bytes>>;
+    /// May block. Fails if a batch is damaged, or has been deleted or replaced meanwhile.
+    fn read(&self) -> Result<Vec<Bytes>, StoreError>;
+}
+
 /// Limits of a read.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadSpec {
@@ -235,6 +252,10 @@ pub trait Plog: Send + Sync {
     /// Reads from memory and the page cache; never waits for the disk. `None` means: use [`Plog::read`].
     fn read_cached(&self, _spec: ReadSpec) -> Option<ReadChunk> {
         None
+    }
+    /// As [`Plog::read_cached`], but may only select the batches of a large read.
+    fn read_or_defer(&self, spec: ReadSpec) -> Option<CachedRead> {
+        self.read_cached(spec).map(CachedRead::Batches)
     }
     /// Reads from memory or disk; may block. A damaged batch ends the read, and is an error only if it is the first.
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError>;

@@ -8,11 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use millrace_kv::{StoreError, corrupt};
 
-use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead};
+use crate::api::{
+    Batch, BatchMeta, Bounds, CachedRead, Extent, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, TailRead,
+};
 use crate::batch_rules::{self, ReadBudget};
 use crate::core::Core;
 use crate::db::index::{self, stored_bytes};
 use crate::db::read::{self, Caching, Selection, Stored};
+use crate::deferred_read;
 use crate::journal::queue::Op;
 use crate::journal::writer::padded_len;
 use crate::log_state::{Log, LogState, Truncation};
@@ -22,6 +25,7 @@ use crate::maintenance::{pending, replace};
 /// attempts they count as missing.
 const MOVED_RETRIES: usize = 8;
 
+#[derive(Clone)]
 pub(crate) struct Handle {
     pub core: Arc<Core>,
     pub log: Arc<Log>,
@@ -78,8 +82,16 @@ impl Handle {
         Ok(())
     }
 
+    fn read_without_waiting(&self, spec: &ReadSpec, caching: Caching) -> Option<CachedRead> {
+        // A miss can start to load the pages, which a copy would then leave cached.
+        if spec.copy || !self.core.has_places() {
+            return None;
+        }
+        self.read_all(spec, caching).ok()?
+    }
+
     /// Reads stored batches and then the tail. `None` if the batches moved meanwhile.
-    fn read_all(&self, spec: &ReadSpec, caching: Caching) -> Result<Option<ReadChunk>, StoreError> {
+    fn read_all(&self, spec: &ReadSpec, caching: Caching) -> Result<Option<CachedRead>, StoreError> {
         let engine = self.core.engine()?;
         let mut budget = ReadBudget::new(spec);
         let mut chunk = ReadChunk::default();
@@ -91,7 +103,7 @@ impl Handle {
                 from = from.max(state.log_start);
                 if from >= state.stored_end {
                     state.read(from, &mut budget, &mut chunk);
-                    return Ok(Some(chunk));
+                    return Ok(Some(CachedRead::Batches(chunk)));
                 }
                 state.stored_end
             };
@@ -100,11 +112,15 @@ impl Handle {
             let selection = Selection { log: self.log.id, offsets: from..until };
             match read::read(&engine, &selection, caching, &mut budget, &mut chunk)? {
                 Stored::Exhausted if until == stored_end => from = stored_end,
-                Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
+                Stored::Full | Stored::Exhausted => return Ok(Some(CachedRead::Batches(chunk))),
+                Stored::Deferred(rows) => {
+                    let log: Arc<dyn Plog> = Arc::new(self.clone());
+                    return Ok(Some(CachedRead::Deferred(deferred_read::steps(&log, &engine, &rows))));
+                }
                 Stored::Moved => return Ok(None),
                 Stored::Failed(offset, error) => {
                     self.core.damaged.examine(&engine, self.log.id, offset, from)?;
-                    return if chunk.batches.is_empty() { Err(error) } else { Ok(Some(chunk)) };
+                    return if chunk.batches.is_empty() { Err(error) } else { Ok(Some(CachedRead::Batches(chunk))) };
                 }
             }
         }
@@ -305,17 +321,23 @@ impl Plog for Handle {
     }
 
     fn read_cached(&self, spec: ReadSpec) -> Option<ReadChunk> {
-        // A miss can start to load the pages, which a copy would then leave cached.
-        if spec.copy || !self.core.has_places() {
-            return None;
+        match self.read_without_waiting(&spec, Caching::CachedOnly)? {
+            CachedRead::Batches(chunk) => Some(chunk),
+            CachedRead::Deferred(_) => None,
         }
-        self.read_all(&spec, Caching::CachedOnly).ok()?
+    }
+
+    fn read_or_defer(&self, spec: ReadSpec) -> Option<CachedRead> {
+        // A step that fails closes the reader's connection. Its retry must reach the damaged batch and get an error, and
+        // compaction must not disturb it.
+        let may_defer = self.core.damaged.is_empty() && self.log.class() != RetentionClass::Compact;
+        self.read_without_waiting(&spec, if may_defer { Caching::CachedOrDeferred } else { Caching::CachedOnly })
     }
 
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError> {
         let caching = if spec.copy { Caching::Unchanged } else { Caching::Load };
         for _ in 0..MOVED_RETRIES {
-            if let Some(chunk) = self.read_all(&spec, caching)? {
+            if let Some(CachedRead::Batches(chunk)) = self.read_all(&spec, caching)? {
                 return Ok(chunk);
             }
         }

@@ -9,6 +9,7 @@ mod core;
 mod crc;
 mod data_file;
 mod db;
+mod deferred_read;
 mod disk;
 mod exit;
 mod handle;

@@ -5,6 +5,7 @@ mod background_damage;
 mod common;
 mod conformance;
 mod damage;
+mod deferred_reads;
 mod erasure;
 mod faults;
 mod model;

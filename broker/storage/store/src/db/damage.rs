@@ -26,6 +26,10 @@ impl DamagedExtents {
         known.values().cloned().collect()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
     pub(crate) fn remove(&self, damage: &Damage) {
         self.0.lock().remove(&(damage.log, *damage.offsets().start()));
     }

@@ -18,12 +18,16 @@ use crate::rows::ExtentRow;
 /// A read that misses the page cache also starts to load this many times its bytes, for the reads that follow.
 const PREFETCH_FACTOR: usize = 2;
 const MAX_PREFETCH_BYTES: usize = 8 << 20;
+/// A deferred read takes steps of this size, so that its bytes are still in the CPU cache when they are sent.
+pub(crate) const STEP_BYTES: u64 = 256 << 10;
 
 /// How a read uses the page cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caching {
     /// Never waits for the disk.
     CachedOnly,
+    /// The same, but a read of more than one step that reaches its byte limit only selects its batches.
+    CachedOrDeferred,
     /// Loads what is missing, and reads ahead.
     Load,
     /// Evicts what it had to load.
@@ -36,6 +40,8 @@ pub(crate) enum Stored {
     Full,
     /// The read returned every stored batch, and may continue in the tail.
     Exhausted,
+    /// The batches of these rows reach the limit, and are not read yet.
+    Deferred(Vec<ExtentRow>),
     /// The extent changed during the read, so its bytes may be erased. Retry.
     Moved,
     /// The batch that ends at this offset is unreadable. Earlier batches were read.
@@ -94,7 +100,7 @@ impl Selection {
     }
 }
 
-/// Adds the selected batches to `chunk`. With [`Caching::CachedOnly`], any error only means that a blocking read is needed.
+/// Adds the selected batches to `chunk`. If the read must not wait, any error only means that a blocking read is needed.
 pub(crate) fn read(
     engine: &Arc<Engine>,
     selection: &Selection,
@@ -102,14 +108,20 @@ pub(crate) fn read(
     budget: &mut ReadBudget,
     chunk: &mut ReadChunk,
 ) -> Result<Stored, StoreError> {
-    let tier = if caching == Caching::CachedOnly { ReadTier::BlockCache } else { ReadTier::All };
+    let may_wait = matches!(caching, Caching::Load | Caching::Unchanged);
+    let tier = if may_wait { ReadTier::All } else { ReadTier::BlockCache };
     let (rows, is_full) = selection.extents(engine, tier, budget)?;
+
+    let may_defer = caching == Caching::CachedOrDeferred && is_full && chunk.batches.is_empty();
+    if may_defer && rows.iter().map(ExtentRow::bytes).sum::<u64>() > STEP_BYTES {
+        return if seem_cached(engine, &rows) { Ok(Stored::Deferred(rows)) } else { Err(cache_miss(engine)) };
+    }
 
     let mut wait = Wait::No;
     for (at, row) in rows.iter().enumerate() {
         let before = chunk.batches.len();
         let read = engine.shared.read(row, chunk, |chunk| match caching {
-            Caching::CachedOnly => read_cached(engine, row, chunk),
+            Caching::CachedOnly | Caching::CachedOrDeferred => read_cached(engine, row, chunk),
             Caching::Load => load(
                 engine,
                 selection.log,
@@ -124,7 +136,7 @@ pub(crate) fn read(
         if let Err(error) = read {
             let failed = chunk.batches.len() - before;
             let failed = row.slice(failed..failed + 1);
-            return if caching == Caching::CachedOnly {
+            return if !may_wait {
                 Err(error)
             } else if is_current(engine, selection.log, &failed)? {
                 Ok(Stored::Failed(failed.batches[0].last_offset, error))
@@ -225,6 +237,23 @@ fn load(
     let Some(spans) = spans(row) else { return read_by_key::read(engine, log, row, chunk) };
     let file = engine.files.open(&engine.db, row.file_id())?;
     read_by_place::read(&file, &spans, wait, on_miss, chunk).map_err(|error| unreadable(engine, row, &error))
+}
+
+/// Whether all rows have places, and the first and the last batch are in the page cache. A cold read must not take steps,
+/// because each would wait for the disk.
+fn seem_cached(engine: &Engine, rows: &[ExtentRow]) -> bool {
+    let is_cached = |row: &ExtentRow, index: usize| {
+        let found = engine.files.get_open(row.file_id()).zip(row.places.as_ref());
+        found.is_some_and(|(file, places)| read_by_place::is_cached(&file, places.of_batches[index].slot.position()))
+    };
+
+    let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return false };
+    rows.iter().all(|row| row.places.is_some()) && is_cached(first, 0) && is_cached(last, last.batches.len() - 1)
+}
+
+/// Adds the batches of `row` to `chunk` without waiting for the disk.
+pub(crate) fn read_shared_or_cached(engine: &Engine, row: &ExtentRow, chunk: &mut ReadChunk) -> Result<(), StoreError> {
+    engine.shared.read(row, chunk, |chunk| read_cached(engine, row, chunk))
 }
 
 fn read_cached(engine: &Engine, row: &ExtentRow, chunk: &mut ReadChunk) -> Result<(), StoreError> {

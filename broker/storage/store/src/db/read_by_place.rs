@@ -110,6 +110,11 @@ pub(super) fn read(
     read
 }
 
+/// Whether byte `at` can be read without waiting.
+pub(super) fn is_cached(file: &File, at: u64) -> bool {
+    append(file, at..at + 1, Wait::No, &mut Vec::with_capacity(1)).is_ok()
+}
+
 /// Appends at least the first byte of the range to `buffer`, without initializing its memory first.
 fn append(file: &File, bytes: Range<u64>, wait: Wait, buffer: &mut Vec<u8>) -> io::Result<()> {
     let spare = &mut buffer.spare_capacity_mut()[..(bytes.end - bytes.start) as usize];
