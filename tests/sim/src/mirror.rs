@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use millrace_log::LogDerive;
 use millrace_store::{
-    Batch, BatchMeta, LogStore, Observer, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass, RocksLogStore, StoreError,
-    StoreOptions, TailRead, open_log_store,
+    Batch, BatchMeta, Bottleneck, CachedRead, LogStore, Observer, Plog, PlogId, ReadChunk, ReadSpec, RetentionClass,
+    RocksLogStore, StoreError, StoreOptions, TailRead, open_log_store,
 };
 use tempfile::TempDir;
 
@@ -60,7 +60,8 @@ impl Mirror {
 
         let store = open_log_store(self.dir.path().join("store"), StoreOptions::small(), Arc::new(LogDerive)).unwrap();
         store.allow_write_once();
-        store.ignore_disk_cost();
+        let recoveries = self.coverage.lock().unwrap().recoveries;
+        store.assume_bottleneck(if recoveries.is_multiple_of(2) { Bottleneck::Bandwidth } else { Bottleneck::Cpu });
         store.allow_places().unwrap();
         if let Some(before) = before {
             assert!(before == contents_of_all(&store), "a restart changed the logs of the real store");
@@ -160,8 +161,16 @@ impl MirroredLog {
         };
         self.coverage.lock().unwrap().reads_from_files += u64::from(tail.is_none());
 
-        for chunk in [tail, self.log.read_cached(spec), Some(self.log.read(spec).unwrap())].into_iter().flatten() {
-            assert!(chunk.batches == expected.batches, "the real store returned other batches for {spec:?}");
+        let cached = self.log.read_or_defer(spec).map(|read| match read {
+            CachedRead::Batches(chunk) => chunk.batches,
+            CachedRead::Deferred(steps) => {
+                steps.iter().flat_map(|step| step.read_cached().unwrap_or_else(|| step.read().unwrap())).collect()
+            }
+        });
+
+        let chunks = [tail, self.log.read_cached(spec), Some(self.log.read(spec).unwrap())];
+        for batches in chunks.into_iter().flatten().map(|chunk| chunk.batches).chain(cached) {
+            assert!(batches == expected.batches, "the real store returned other batches for {spec:?}");
         }
     }
 

@@ -14,6 +14,7 @@ use crate::data_file::deleter::FileDeleter;
 use crate::db::catalogue::Catalogue;
 use crate::db::damage::DamagedExtents;
 use crate::db::engine::Engine;
+use crate::disk::cost::Bottleneck;
 use crate::disk::format::{self, Format};
 use crate::journal::pool::Pool;
 use crate::journal::queue::{Op, Queue};
@@ -48,8 +49,8 @@ pub(crate) struct Core {
     pub damaged: DamagedExtents,
     pub status: Status,
     pub stats: Stats,
-    /// See [`crate::RocksLogStore::ignore_disk_cost`].
-    pub ignores_disk_cost: AtomicBool,
+    /// See [`crate::RocksLogStore::assume_bottleneck`].
+    pub assumed_bottleneck: Mutex<Option<Bottleneck>>,
 }
 
 impl Core {

@@ -33,6 +33,8 @@ pub use api::*;
 pub use batch_rules::EXTENT_BATCHES;
 pub use disk::aligned::{ALIGN, AlignedBuf};
 pub use disk::capped::CappedIo;
+#[doc(hidden)]
+pub use disk::cost::Bottleneck;
 pub use disk::faults::{Faults, FaultyIo};
 pub use disk::io::{DiskIo, JournalFile, JournalIo, SegmentIo};
 pub use disk::registration::{Registration, RegistrationMark, forget_registration};

@@ -3,7 +3,6 @@
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -23,6 +22,7 @@ use crate::data_file::deleter::FileDeleter;
 use crate::db::damage::DamagedExtents;
 use crate::db::dead_bytes::DeadBytes;
 use crate::db::engine::{Access, Engine};
+use crate::disk::cost::Bottleneck;
 use crate::disk::directory::{self, Directory, SNAPSHOT_DIR};
 use crate::disk::registration::RegistrationMark;
 use crate::handle::Handle;
@@ -104,7 +104,7 @@ impl RocksLogStore {
             damaged: DamagedExtents::default(),
             status: Status::default(),
             stats,
-            ignores_disk_cost: AtomicBool::new(false),
+            assumed_bottleneck: Mutex::new(None),
             path,
             options,
         });
@@ -140,10 +140,10 @@ impl RocksLogStore {
         self.core.roll()
     }
 
-    /// Writes large batches once however slow the disk is, so that a test gets the same files on every machine.
+    /// Replaces the measurement of the disk, so that a test gets the same files on every machine.
     #[doc(hidden)]
-    pub fn ignore_disk_cost(&self) {
-        self.core.ignores_disk_cost.store(true, Ordering::Relaxed);
+    pub fn assume_bottleneck(&self, bottleneck: Bottleneck) {
+        *self.core.assumed_bottleneck.lock() = Some(bottleneck);
     }
 
     /// Reclaims now all the disk space that the ingester would reclaim over the next seconds or minutes.

@@ -143,9 +143,12 @@ fn assert_only_live_bytes_remain(s: &OnDisk, live: &Live) {
     assert_eq!((s.store().stats().unreadable_files, s.get().damage()), (0, Vec::new()));
 }
 
-fn run(format: u32, steps: &[Step]) {
+fn store(format: u32) -> OnDisk {
     let options = StoreOptions { write_once_bytes: 1 << 20, ..StoreOptions::small() };
-    let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+    OnDisk::create(tempfile::tempdir().unwrap(), options, format)
+}
+
+fn run(mut s: OnDisk, steps: &[Step]) {
     let mut live = Live::new();
     for (step, n) in steps.iter().zip(0..) {
         apply(&mut s, &mut live, step, id(n));
@@ -178,12 +181,25 @@ proptest! {
 
     #[test]
     fn only_live_batches_stay_on_the_disk(steps in prop::collection::vec(step(), 20..200)) {
-        run(3, &steps);
+        run(store(3), &steps);
+    }
+
+    #[test]
+    fn only_live_batches_of_runs_stay_on_the_disk(mut steps in prop::collection::vec(step(), 20..200)) {
+        for step in &mut steps {
+            if let Step::Append(_, size @ 13_000..) = step {
+                *size /= 6;
+            }
+        }
+
+        // The first segment measures the disk, and the second predicts.
+        let first = [Step::Append(0, 5_000), Step::Ingest];
+        run(store(3).limited_by_bandwidth(), &[&first[..], &first, &steps].concat());
     }
 
     #[test]
     fn an_upgrade_erases_what_earlier_formats_left(steps in prop::collection::vec(step(), 20..200)) {
-        run(2, &steps);
+        run(store(2), &steps);
     }
 }
 

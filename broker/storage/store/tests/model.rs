@@ -260,4 +260,17 @@ proptest! {
         run(&mut OnDisk::new(), &steps);
         run(&mut OnDisk::format_2(), &steps);
     }
+
+    #[test]
+    fn runs_of_small_batches_follow_the_model(mut steps in prop::collection::vec(step(), 1..60)) {
+        for step in &mut steps {
+            if let Step::Append(.., size) = step {
+                *size = 8 + *size / 3;
+            }
+        }
+
+        // The first segment measures the disk, and the second predicts.
+        let first = [Step::Append(0, 0, 1, 5_000), Step::Ingest];
+        run(&mut OnDisk::new().limited_by_bandwidth(), &[&first[..], &first, &steps].concat());
+    }
 }

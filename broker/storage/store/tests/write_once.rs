@@ -169,6 +169,66 @@ fn a_slow_disk_writes_once_only_while_its_groups_wait_for_bandwidth() {
     assert_has(&*open(&s, 0).0, &SIZES.repeat(6));
 }
 
+/// Appends `count` batches to each log, which share a group unless this thread stalls, and ingests them.
+fn append_runs(s: &OnDisk, logs: &[Arc<dyn Plog>], size: usize, count: usize) {
+    for log in logs.iter().cycle().take(logs.len() * count) {
+        log.append(batch(log.bounds().end, 1, size)).unwrap();
+    }
+    s.ingest();
+}
+
+#[test]
+fn runs_of_small_batches_are_written_once_only_while_bandwidth_is_the_limit() {
+    const COUNT: usize = 100;
+    let cases = [
+        (Bottleneck::Bandwidth, 3, 1_024, true),
+        (Bottleneck::Bandwidth, 3, 1_023, false),
+        (Bottleneck::Bandwidth, 2, 1_024, false),
+        (Bottleneck::Cpu, 3, 1_024, false),
+        (Bottleneck::Latency, 3, 1_024, false),
+    ];
+
+    for (bottleneck, format, size, is_written_once) in cases {
+        let io = FaultyIo::new();
+        io.faults.delay_syncs(Duration::from_millis(20));
+        let options = StoreOptions { segment_bytes: 1 << 20, io: Arc::new(io), ..StoreOptions::small() };
+        let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+        s.get().assume_bottleneck(bottleneck);
+
+        for _ in 0..4 {
+            append_runs(&s, &logs(&s, 3), size, COUNT);
+        }
+        let written_once = s.store().stats().written_once_bytes as usize;
+        assert_eq!(written_once > 3 * COUNT * size, is_written_once, "{bottleneck:?}, format {format}, {size} bytes");
+        assert!(is_written_once || written_once == 0);
+
+        s.crash();
+        s.reopen();
+        logs(&s, 3).iter().for_each(|log| assert_has(&**log, &vec![size; 4 * COUNT]));
+        assert_eq!(s.get().scrub((0, 0), u64::MAX).unwrap().1, None);
+        assert!(s.get().damage().is_empty());
+    }
+}
+
+#[test]
+fn the_blocks_of_small_batches_never_outgrow_their_file() {
+    const BATCHES: i64 = 30_000;
+    let io = FaultyIo::new();
+    io.faults.delay_syncs(Duration::from_millis(20));
+    let options = StoreOptions { segment_bytes: 4 << 20, io: Arc::new(io), ..StoreOptions::small() };
+    let mut s = OnDisk::with(options).limited_by_bandwidth();
+
+    // Each group fills a segment.
+    let log = open(&s, 0).0;
+    (0..BATCHES).for_each(|offset| log.append(batch(offset, 1, 1_024)).unwrap());
+    s.store().sync().unwrap();
+
+    drop(log);
+    s.crash();
+    s.reopen();
+    assert!(bases(&*open(&s, 0).0, 0).into_iter().eq(0..BATCHES));
+}
+
 /// Stops ingestion after the file is in RocksDB, and before the checkpoint.
 struct FailingDerive(fn() -> StoreError, parking_lot::Mutex<u32>);
 
@@ -186,7 +246,7 @@ fn fail_ingestion(error: fn() -> StoreError) -> (OnDisk, Vec<Arc<dyn Plog>>) {
     s.close();
     s.store = Some(open_log_store(s.path(), s.options.clone(), Arc::new(FailingDerive(error, 0.into()))).unwrap());
     s.get().allow_write_once();
-    s.get().ignore_disk_cost();
+    s.get().assume_bottleneck(Bottleneck::Cpu);
     let logs = logs(&s, 1);
     append(&s, &logs, &[LARGE]);
     s.ingest();
@@ -269,11 +329,17 @@ fn an_oversized_batch_uses_the_segment_that_was_reserved_for_it() {
 
 #[test]
 fn salvage_reads_the_batches_between_damaged_blocks() {
-    let mut s = OnDisk::with(StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() });
-    append(&s, &logs(&s, 3), &[LARGE]);
-    s.ingest();
-    append(&s, &logs(&s, 3), &[LARGE; 20]);
-    s.ingest();
+    let options = StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() };
+    salvage_damaged_blocks(OnDisk::with(options.clone()), LARGE);
+    salvage_damaged_blocks(OnDisk::with(options).limited_by_bandwidth(), 8_000);
+}
+
+fn salvage_damaged_blocks(mut s: OnDisk, size: usize) {
+    for sizes in [&[size][..], &[size], &[size; 20]] {
+        append(&s, &logs(&s, 3), sizes);
+        s.ingest();
+    }
+    assert!(s.store().stats().written_once_bytes >= 60 * size as u64);
     s.close();
     fs::remove_file(s.path().join("db/CURRENT")).unwrap();
     let files = fs::read_dir(s.path().join("db")).unwrap().map(|entry| entry.unwrap().path());
@@ -281,9 +347,14 @@ fn salvage_reads_the_batches_between_damaged_blocks() {
     let mut bytes = fs::read(&file).unwrap();
     // The blocks of the three logs alternate.
     let damaged = [10, 11, 30, 31, 32, 46];
-    damaged.iter().for_each(|block| bytes[block * LARGE + LARGE / 2] ^= 1);
+    let positions = damaged.map(|block: usize| {
+        let batch = batch(2 + block as i64 / 3, 1, size).bytes;
+        let copies = bytes.windows(size).enumerate().filter(|(_, window)| *window == batch);
+        copies.map(|(position, _)| position).nth(block % 3).unwrap()
+    });
+    positions.iter().for_each(|position| bytes[position + size / 2] ^= 1);
     fs::write(file, bytes).unwrap();
     let store = OfflineStore::open(s.path()).unwrap();
     let readable = |(id, log): (&PlogId, &StoredLog)| log.batches.iter().filter(|b| store.read(*id, b).is_ok()).count();
-    assert_eq!(store.logs.iter().map(readable).sum::<usize>(), 63 - damaged.len());
+    assert_eq!(store.logs.iter().map(readable).sum::<usize>(), 66 - damaged.len());
 }

@@ -1,4 +1,4 @@
-//! Turns a write-once journal segment into an SST file, without copying its large batches.
+//! Turns a write-once journal segment into an SST file, without copying the batches that are in SST blocks.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -14,9 +14,8 @@ use crate::api::{Batch, PlogId};
 use crate::db::page_cache;
 use crate::disk::aligned::ALIGN;
 use crate::journal::frame;
-use crate::journal::segment::Segment;
-use crate::options::LARGE_BATCH;
-use crate::rows::{Place, Slot, data_key};
+use crate::journal::segment::{Segment, SegmentBatch};
+use crate::rows::{Place, data_key};
 use crate::sst::block::{internal_key, prefix_len};
 use crate::sst::table::Table;
 
@@ -37,13 +36,13 @@ impl<'a> InPlace<'a> {
         InPlace { segment, table, trust_batch_crc, evictions: Vec::new(), bytes: segment.batch_bytes }
     }
 
-    /// Adds the batch at `slot` of the segment. Batches must arrive in key order. With `evict`, a large one leaves the
+    /// Adds a batch of the segment. Batches must arrive in key order. With `evict`, one that stays leaves the
     /// page cache when the file is finished.
-    pub(crate) fn put(&mut self, log: PlogId, batch: &Batch, slot: Slot, evict: bool) -> Place {
+    pub(crate) fn put(&mut self, log: PlogId, batch: &Batch, at: SegmentBatch, evict: bool) -> Place {
+        let SegmentBatch { slot, stays, .. } = at;
         let key = internal_key(data_key(self.segment.number, log, batch.last_offset));
-        let is_large = batch.bytes.len() >= LARGE_BATCH;
-        let checksum = frame::whole_crc(&batch.bytes, self.trust_batch_crc && is_large);
-        if !is_large {
+        let checksum = frame::whole_crc(&batch.bytes, self.trust_batch_crc && stays);
+        if !stays {
             self.bytes += batch.bytes.len() as u64;
             return Place { slot: self.table.put(&key, &batch.bytes), checksum, journal_copy: Some(slot) };
         }
@@ -56,7 +55,7 @@ impl<'a> InPlace<'a> {
         Place { slot, checksum, journal_copy: None }
     }
 
-    /// Appends the small batches and the index to the segment, and syncs it. Returns the bytes of all batches in it.
+    /// Appends the copied batches and the index to the segment, and syncs it. Returns the bytes of all batches in it.
     pub(crate) fn finish(self) -> Result<u64, StoreError> {
         let (end, position) = self.table.finish();
         let path = &self.segment.source.path;

@@ -2,6 +2,7 @@
 
 pub(crate) mod aligned;
 pub(crate) mod capped;
+pub(crate) mod cost;
 pub(crate) mod directory;
 pub(crate) mod faults;
 pub(crate) mod format;

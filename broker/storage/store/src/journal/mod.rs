@@ -2,6 +2,7 @@
 
 pub(crate) mod files;
 pub(crate) mod frame;
+pub(crate) mod placement;
 pub(crate) mod pool;
 pub(crate) mod queue;
 pub(crate) mod replay;

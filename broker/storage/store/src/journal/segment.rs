@@ -5,16 +5,17 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::placement::Placement;
 use crate::api::{PlogId, RetentionClass};
 use crate::disk::io::JournalFile;
 use crate::log_state::Log;
-use crate::options::{LARGE_BATCH, TAIL_ENTRY_COST};
+use crate::options::TAIL_ENTRY_COST;
 use crate::rows::Slot;
 
 /// Writing once pays if at least this percentage of a segment's batch bytes need no copy. The others stay in the file as dead
 /// bytes.
 const WRITE_ONCE_PERCENT: u64 = 80;
-/// The large batches of a further retention class stay in the file if they exceed this percentage. Their expiry can cause
+/// The batches of a further retention class stay in the file if they exceed this percentage. Their expiry can cause
 /// one merge of the file.
 const SHARING_PERCENT: u64 = 10;
 
@@ -34,7 +35,7 @@ pub(crate) enum FileUsage {
     Recycled,
     /// Sized for one oversized batch or for a quick first start, and deleted after its batches are copied.
     Single,
-    /// Has each large batch in an SST block, and can become a data file.
+    /// Has each batch that stays in an SST block, and can become a data file.
     WriteOnce,
     /// A write-once file of an earlier run or a failed ingestion. RocksDB may have it, so it must not change.
     ReadOnly,
@@ -51,6 +52,15 @@ pub(crate) struct SegmentLog {
     pub slots: Vec<(u64, usize)>,
 }
 
+/// A batch in a write-once segment.
+#[derive(Clone, Copy)]
+pub(crate) struct SegmentBatch {
+    pub slot: Slot,
+    pub size: u32,
+    /// It is in an SST block, so it needs no copy.
+    pub stays: bool,
+}
+
 /// A segment that is being written, or waits to be ingested.
 pub(crate) struct Segment {
     pub source: SegmentFile,
@@ -61,10 +71,11 @@ pub(crate) struct Segment {
     /// Bytes of memory that its batches hold.
     pub memory: u64,
     pub batch_bytes: u64,
-    /// The bytes of large batches, by retention class.
-    pub large_bytes: [u64; RetentionClass::ALL.len()],
-    /// The slot and size of each batch of a write-once segment.
-    pub slots: Vec<(Slot, u32)>,
+    pub placement: Placement,
+    /// The bytes of the batches that would stay in a write-once segment, by retention class.
+    pub staying_bytes: [u64; RetentionClass::ALL.len()],
+    /// Empty unless the segment is write-once.
+    pub slots: Vec<SegmentBatch>,
     pub touched: HashMap<PlogId, SegmentLog>,
     /// Earlier incarnations of logs that were deleted and recreated within the segment.
     pub deleted: Vec<Arc<Log>>,
@@ -79,7 +90,8 @@ impl Segment {
             position: 0,
             memory: 0,
             batch_bytes: 0,
-            large_bytes: Default::default(),
+            placement: Placement::LargeBatches,
+            staying_bytes: Default::default(),
             slots: Vec::new(),
             touched: HashMap::new(),
             deleted: Vec::new(),
@@ -106,15 +118,15 @@ impl Segment {
     }
 
     /// Records a batch of `log` that ends before offset `end`, and its slot in a write-once segment.
-    pub(crate) fn append(&mut self, log: &Arc<Log>, seq: u64, len: usize, end: i64, slot: Option<Slot>) {
+    pub(crate) fn append(&mut self, log: &Arc<Log>, seq: u64, len: usize, end: i64, stays: bool, slot: Option<Slot>) {
         self.memory += len as u64 + TAIL_ENTRY_COST;
         self.batch_bytes += len as u64;
-        if len >= LARGE_BATCH {
-            self.large_bytes[log.class() as usize] += len as u64;
+        if stays {
+            self.staying_bytes[log.class() as usize] += len as u64;
         }
 
         let index = slot.map(|_| (seq, self.slots.len()));
-        self.slots.extend(slot.map(|slot| (slot, len as u32)));
+        self.slots.extend(slot.map(|slot| SegmentBatch { slot, size: len as u32, stays }));
         self.touch(log, Some(seq), Some(end)).slots.extend(index);
     }
 
@@ -123,10 +135,10 @@ impl Segment {
         bytes > 0 && bytes * 100 >= self.batch_bytes * WRITE_ONCE_PERCENT
     }
 
-    /// The classes whose large batches would stay in the file, the largest first. Only with `may_share` are there several.
+    /// The classes whose batches would stay in the file, the largest first. Only with `may_share` are there several.
     pub(crate) fn classes_in_place(&self, may_share: bool) -> Vec<RetentionClass> {
         let mut classes = RetentionClass::ALL.to_vec();
-        classes.sort_by_key(|class| Reverse(self.large_bytes[*class as usize]));
+        classes.sort_by_key(|class| Reverse(self.staying_bytes[*class as usize]));
 
         let first = classes[0];
         classes.retain(|class| *class == first || (may_share && self.can_share_file(first, *class)));
@@ -136,12 +148,12 @@ impl Segment {
     fn can_share_file(&self, first: RetentionClass, class: RetentionClass) -> bool {
         // Without an index, salvage trusts compacted batches only in a file of their own class.
         let is_compacted = [first, class].contains(&RetentionClass::Compact);
-        !is_compacted && self.large_bytes[class as usize] * 100 > self.batch_bytes * SHARING_PERCENT
+        !is_compacted && self.staying_bytes[class as usize] * 100 > self.batch_bytes * SHARING_PERCENT
     }
 
     /// Whether the next segment should be write-once, assuming that it gets similar batches.
     pub(crate) fn predicts_write_once(&self, may_share: bool) -> bool {
         let classes = self.classes_in_place(may_share).into_iter();
-        self.is_worth_keeping(classes.map(|class| self.large_bytes[class as usize]).sum())
+        self.is_worth_keeping(classes.map(|class| self.staying_bytes[class as usize]).sum())
     }
 }

@@ -11,7 +11,6 @@ use crc_fast::crc32_iscsi;
 use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header, Kind};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
-use crate::options::LARGE_BATCH;
 use crate::rows::{Slot, data_key};
 use crate::sst::block::{self, internal_key};
 
@@ -26,7 +25,7 @@ pub(crate) struct GroupWriter {
     buffer: AlignedBuf,
     /// The group is for a write-once segment.
     write_once: bool,
-    /// All bytes of a write to a write-once segment except its large batches.
+    /// All bytes of a write to a write-once segment except the batches in SST blocks.
     small: Vec<u8>,
     /// The slots of the last group's batches, if it is for a write-once segment.
     pub slots: Vec<Slot>,
@@ -77,10 +76,10 @@ impl GroupWriter {
         self.body_len = 0;
     }
 
-    pub(crate) fn add(&mut self, mut entry: Entry, body: &[u8]) {
+    pub(crate) fn add(&mut self, mut entry: Entry, body: &[u8], stays: bool) {
         (entry.checksum, entry.own_crc) = frame::body_checksum(body, self.trust);
         entry.body_len = body.len() as u32;
-        entry.in_block = self.write_once && body.len() >= LARGE_BATCH;
+        entry.in_block = self.write_once && stays;
         entry.encode(&mut self.directory);
         self.frames += 1;
         let mut end = self.body_len as usize;
@@ -142,7 +141,7 @@ impl GroupWriter {
         }
     }
 
-    /// Gives the large batches to the kernel without copying them first.
+    /// Gives the batches of SST blocks to the kernel without copying them first.
     fn write_buffered<'a>(
         &mut self,
         header: &Header,
@@ -155,7 +154,7 @@ impl GroupWriter {
         small.extend_from_slice(&header.encode());
         small.extend_from_slice(&self.directory);
 
-        // Each large batch, with its place in `small`.
+        // Each batch of a block, with its place in `small`.
         let mut large = Vec::new();
         let mut large_bytes = 0;
         let mut frames = self.directory.chunks_exact(ENTRY).map_while(Entry::decode).zip(bodies).peekable();

@@ -15,15 +15,16 @@ use crate::db::catalogue::Catalogue;
 use crate::db::changes::Changes;
 use crate::db::engine::{Engine, META};
 use crate::db::index::stored_bytes;
+use crate::disk::cost::DiskCost;
 use crate::journal::frame::{Entry, Kind};
 use crate::journal::replay;
 use crate::journal::scan::{self, Scan};
 use crate::journal::segment::{FileUsage, Segment};
 use crate::log_state::Log;
 use crate::maintenance::pending;
+use crate::options::LARGE_BATCH;
 use crate::rows::Head;
 use crate::workers::committer::Committer;
-use crate::workers::disk_cost::DiskCost;
 
 /// Logs as of the checkpoint.
 pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, StoreError> {
@@ -143,6 +144,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         incarnation,
         open_block,
         disk_cost: DiskCost::default(),
+        staying: Vec::new(),
     })
 }
 
@@ -169,7 +171,7 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
                 bytes: body,
             };
             let seq = state.push(batch, false);
-            segment.append(&log, seq, len, entry.end, None);
+            segment.append(&log, seq, len, entry.end, len >= LARGE_BATCH, None);
         }
         Kind::Truncate => {
             let before = state.tail_bytes;

@@ -9,10 +9,11 @@ use millrace_kv::StoreError;
 use millrace_kv::sync_mark::SyncMark;
 
 use super::commit_delay::CommitDelay;
-use super::disk_cost::DiskCost;
 use crate::api::{FlushPolicy, PlogId};
 use crate::core::Core;
+use crate::disk::cost::{Bottleneck, DiskCost};
 use crate::journal::frame::Header;
+use crate::journal::placement::Placement;
 use crate::journal::queue::{Op, fail_waiters};
 use crate::journal::scan;
 use crate::journal::segment::{FileUsage, Segment};
@@ -20,6 +21,7 @@ use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
 use crate::options::{GROUP_BYTES, GROUP_FRAMES};
 use crate::rows::Slot;
+use crate::sst::block;
 
 /// The store can stop during any step that waits for a segment.
 #[derive(PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(crate) struct Committer {
     /// The contents of the active segment's last, partial block.
     pub open_block: Vec<u8>,
     pub disk_cost: DiskCost,
+    /// For each operation of the current group, see [`Placement::staying`].
+    pub staying: Vec<bool>,
 }
 
 impl Committer {
@@ -52,7 +56,9 @@ impl Committer {
 
         while self.core.queue.take(&mut group, limit) {
             // A group is atomic, so only the order within a log matters. Neighbours in a data file are read together.
-            if self.active.as_ref().is_some_and(|active| active.source.usage == FileUsage::WriteOnce) {
+            if let Some(active) = &self.active
+                && (active.source.usage == FileUsage::WriteOnce || active.placement == Placement::Runs)
+            {
                 group.sort_by_key(Op::log);
             }
 
@@ -112,11 +118,21 @@ impl Committer {
             return Ok(StoreState::Stopped);
         };
 
+        // A write-once file has spare space only for the blocks of large batches.
+        let is_write_once = active.source.usage == FileUsage::WriteOnce;
+        let end_with_blocks = active.position + len(frames, bytes + (frames * block::MAX_OVERHEAD) as u64);
+        let lacks_space = is_write_once && end_with_blocks > self.core.options.write_once_bytes;
+        let placement = if lacks_space { Placement::LargeBatches } else { active.placement };
+        self.staying.clear();
+        self.staying.extend(placement.staying(group));
+
         let file = &*active.source.file;
         let sync = self.core.options.flush == FlushPolicy::Sync;
-        writer.begin(active.source.usage == FileUsage::WriteOnce);
-        for (entry, body) in group.iter().filter_map(|op| Some((op.entry()?, op.body()))) {
-            writer.add(entry, body);
+        writer.begin(is_write_once);
+        for (op, stays) in group.iter().zip(&self.staying) {
+            if let Some(entry) = op.entry() {
+                writer.add(entry, op.body(), *stays);
+            }
         }
 
         if frames > 0 {
@@ -177,17 +193,22 @@ impl Committer {
 
     /// Seals the active segment and waits for the next one.
     fn roll(&mut self, need: u64) -> std::io::Result<StoreState> {
+        let has_places = self.core.has_places();
         let mut write_once = false;
+        let mut placement = Placement::LargeBatches;
         // Sealed first, so that ingestion can free it if it is the only one.
         if let Some(active) = self.active.take() {
-            let suits_disk = self.disk_cost.seal(active.source.usage, Instant::now()) == FileUsage::WriteOnce;
-            let is_forced = self.core.ignores_disk_cost.load(Ordering::Relaxed);
-            write_once = (suits_disk || is_forced) && active.predicts_write_once(self.core.has_places());
+            let measured = self.disk_cost.seal(active.source.usage == FileUsage::WriteOnce, Instant::now());
+            let bottleneck = self.core.assumed_bottleneck.lock().unwrap_or(measured);
+            write_once = bottleneck != Bottleneck::Latency && active.predicts_write_once(has_places);
+            if bottleneck == Bottleneck::Bandwidth && has_places {
+                placement = Placement::Runs;
+            }
             self.core.pool.seal(active);
         }
 
         let Some(source) = self.core.pool.take(need, write_once)? else { return Ok(StoreState::Stopped) };
-        self.active = Some(Segment::empty(source, self.next_segment, self.group));
+        self.active = Some(Segment { placement, ..Segment::empty(source, self.next_segment, self.group) });
         self.next_segment += 1;
         Ok(StoreState::Running)
     }
@@ -204,10 +225,10 @@ impl Committer {
             return Ok(StoreState::Stopped);
         };
 
-        for op in group.drain(..) {
+        for (op, stays) in group.drain(..).zip(&self.staying) {
             match op {
                 Op::Append { log, seq, batch } => {
-                    active.append(&log, seq, batch.bytes.len(), batch.last_offset + 1, slots.next());
+                    active.append(&log, seq, batch.bytes.len(), batch.last_offset + 1, *stays, slots.next());
                     ends.insert(log.id, (log, batch.last_offset + 1));
                 }
                 Op::Truncate { log, to, end } => {

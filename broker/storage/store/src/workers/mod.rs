@@ -2,7 +2,6 @@
 
 mod commit_delay;
 pub(crate) mod committer;
-pub(crate) mod disk_cost;
 pub(crate) mod ingester;
 mod ingestion;
 mod segment_files;

@@ -14,7 +14,6 @@ use crate::data_file::in_place::InPlace;
 use crate::data_file::pacing::Pacing;
 use crate::data_file::writer::{SstFile, remove_leftover};
 use crate::journal::segment::{FileUsage, Segment};
-use crate::options::LARGE_BATCH;
 use crate::rows::{Place, data_key};
 
 /// Writing a segment's files is spread over three quarters of the time it took to fill, but at most this long. A burst
@@ -72,7 +71,7 @@ fn copy(file: &mut SstFile<'_>, segment: &Segment, parts: Vec<&mut Part>, is_kep
         for (at, batch) in part.live().iter().enumerate() {
             let place =
                 file.put(data_key(segment.number, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
-            let journal_copy = if is_kept { Some(segment.slots[part.live_slots()[at]].0) } else { None };
+            let journal_copy = if is_kept { Some(segment.slots[part.live_slots()[at]].slot) } else { None };
             written.push((batch.meta(), Place { journal_copy, ..place }));
             bytes += batch.bytes.len() as u64;
         }
@@ -89,8 +88,9 @@ fn keep_segment(core: &Core, segment: &Segment, parts: &mut [Part]) -> Result<Op
     }
 
     let classes = segment.classes_in_place(core.has_places());
-    let staying = parts.iter().filter(|part| classes.contains(&part.file_class)).flat_map(Part::live);
-    let in_blocks = staying.map(|batch| batch.bytes.len()).filter(|len| *len >= LARGE_BATCH).sum::<usize>() as u64;
+    let live = parts.iter().filter(|part| classes.contains(&part.file_class)).flat_map(Part::live_slots);
+    let staying = live.map(|index| segment.slots[*index]).filter(|batch| batch.stays);
+    let in_blocks = staying.map(|batch| u64::from(batch.size)).sum();
     let class = classes[0];
     let path = new_path(core, segment, class)?;
     if !segment.is_worth_keeping(in_blocks) || !link(core, segment, &path) {
@@ -99,7 +99,7 @@ fn keep_segment(core: &Core, segment: &Segment, parts: &mut [Part]) -> Result<Op
 
     let mut file = InPlace::new(segment, core.options.trust_batch_crc);
     for part in parts.iter_mut().filter(|part| classes.contains(&part.file_class)) {
-        let slots = part.live_slots().iter().map(|index| segment.slots[*index].0);
+        let slots = part.live_slots().iter().map(|index| segment.slots[*index]);
         let live = part.live().iter().zip(slots);
         part.written =
             live.map(|(batch, slot)| (batch.meta(), file.put(part.log.id, batch, slot, part.copied))).collect();
@@ -129,5 +129,5 @@ fn dead_slots(segment: &Segment, parts: &[Part]) -> Vec<Range<u64>> {
     }
 
     let dead = segment.slots.iter().zip(is_live).filter(|(_, is_live)| !is_live);
-    dead.map(|((slot, size), _)| slot.range(*size)).collect()
+    dead.map(|(batch, _)| batch.slot.range(batch.size)).collect()
 }

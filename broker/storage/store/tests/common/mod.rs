@@ -152,6 +152,7 @@ pub struct OnDisk {
     pub options: StoreOptions,
     /// The highest format that the cluster's feature level allows.
     pub format: u32,
+    pub bottleneck: Bottleneck,
     pub store: Option<Arc<RocksLogStore>>,
 }
 
@@ -173,9 +174,16 @@ impl OnDisk {
     }
 
     pub fn create(dir: tempfile::TempDir, options: StoreOptions, format: u32) -> Self {
-        let mut on_disk = OnDisk { dir, options, format, store: None };
+        let mut on_disk = OnDisk { dir, options, format, bottleneck: Bottleneck::Cpu, store: None };
         on_disk.reopen();
         on_disk
+    }
+
+    /// Also leaves runs of small batches in write-once segments.
+    pub fn limited_by_bandwidth(mut self) -> Self {
+        self.bottleneck = Bottleneck::Bandwidth;
+        self.get().assume_bottleneck(self.bottleneck);
+        self
     }
 
     pub fn path(&self) -> &Path {
@@ -208,7 +216,7 @@ impl Subject for OnDisk {
         self.store = Some(open_log_store(self.path(), self.options.clone(), Arc::new(LargestBase)).unwrap());
         if self.format >= 2 {
             self.get().allow_write_once();
-            self.get().ignore_disk_cost();
+            self.get().assume_bottleneck(self.bottleneck);
         }
         if self.format >= 3 {
             self.get().allow_places().unwrap();

@@ -1,21 +1,29 @@
-//! Decides from the disk's measured speed whether large batches are written once or twice.
+//! Measures what limits the disk, which decides whether batches are written once or twice.
 //!
 //! A sync of a write-once segment also writes file system metadata, which doubles its latency. A recycled segment takes
 //! twice the bandwidth instead. That is the better choice while a slow disk has bandwidth to spare.
 
 use std::time::{Duration, Instant};
 
-use crate::journal::segment::FileUsage;
-
 /// On a disk that commits a group faster, the copy costs more than the metadata.
 const SLOW_DISK: Duration = Duration::from_micros(500);
 /// A group waited for bandwidth if it took more than this many times as long as the fastest. With latency L and transfer
 /// time T, a group takes 2L + T in a write-once segment and L + 2T in a recycled one. Both are 3L where they are equal.
 const BANDWIDTH_FACTOR: u32 = 3;
-/// A group above this size counts as such too. After a start under load, even the fastest group may have waited.
+/// A larger group certainly waited for it. After a start under load, even the fastest group may have.
 const LARGE_GROUP_BYTES: u64 = 512 << 10;
 /// Below this share of the rate that overloaded recycled segments, they are tried again.
 const RETRY_SHARE: f64 = 0.75;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bottleneck {
+    /// The disk is fast, so copies cost the most. Large batches are written once.
+    Cpu,
+    /// All batches are written twice.
+    Latency,
+    /// As many batches as possible are written once.
+    Bandwidth,
+}
 
 #[derive(Default)]
 pub(crate) struct DiskCost {
@@ -31,40 +39,47 @@ pub(crate) struct DiskCost {
 struct SegmentCost {
     started: Option<Instant>,
     bytes: u64,
-    groups: u64,
-    bandwidth_bound_groups: u64,
+    /// The bytes of the large groups, and of the others that took long.
+    large_bytes: u64,
+    slow_bytes: u64,
 }
 
 impl DiskCost {
     /// Records a group whose write began at `started`, and which was synced after `time`.
-    pub(super) fn record(&mut self, started: Instant, time: Duration, bytes: u64) {
+    pub(crate) fn record(&mut self, started: Instant, time: Duration, bytes: u64) {
         let fastest = self.fastest.map_or(time, |fastest| fastest.min(time));
         self.fastest = Some(fastest);
 
         self.segment.started.get_or_insert(started);
         self.segment.bytes += bytes;
-        self.segment.groups += 1;
-        self.segment.bandwidth_bound_groups +=
-            u64::from(time > fastest * BANDWIDTH_FACTOR || bytes > LARGE_GROUP_BYTES);
+        if bytes > LARGE_GROUP_BYTES {
+            self.segment.large_bytes += bytes;
+        } else if time > fastest * BANDWIDTH_FACTOR {
+            self.segment.slow_bytes += bytes;
+        }
     }
 
-    /// Ends the measurement of a segment, and returns the better kind for the large batches of the next.
-    pub(super) fn seal(&mut self, usage: FileUsage, now: Instant) -> FileUsage {
+    /// Ends the measurement of a segment.
+    pub(crate) fn seal(&mut self, was_write_once: bool, now: Instant) -> Bottleneck {
         let segment = std::mem::take(&mut self.segment);
-        let Some(started) = segment.started else { return FileUsage::WriteOnce };
+        let Some(started) = segment.started else { return Bottleneck::Cpu };
         if self.fastest.is_none_or(|fastest| fastest < SLOW_DISK) {
-            return FileUsage::WriteOnce;
+            return Bottleneck::Cpu;
         }
 
-        if segment.bandwidth_bound_groups * 2 < segment.groups {
-            return FileUsage::Recycled;
+        if (segment.large_bytes + segment.slow_bytes) * 2 < segment.bytes {
+            return Bottleneck::Latency;
         }
 
         let rate = segment.bytes as f64 / (now - started).as_secs_f64();
-        if usage == FileUsage::Recycled {
+        if !was_write_once {
             self.overloading_rate = rate;
         }
-        if rate < self.overloading_rate * RETRY_SHARE { FileUsage::Recycled } else { FileUsage::WriteOnce }
+
+        // The rate is also low between bursts, so it decides only where the size of the groups does not.
+        let has_large_groups = segment.large_bytes * 2 >= segment.bytes;
+        let has_fallen = rate < self.overloading_rate * RETRY_SHARE;
+        if has_fallen && !has_large_groups { Bottleneck::Latency } else { Bottleneck::Bandwidth }
     }
 }
 
@@ -80,7 +95,7 @@ mod tests {
         /// The writes of a write-once sync.
         writes: u32,
         cost: DiskCost,
-        usage: FileUsage,
+        is_write_once: bool,
         now: Instant,
     }
 
@@ -91,7 +106,7 @@ mod tests {
 
             let mut cost = DiskCost::default();
             cost.record(now, latency, 100);
-            Disk { latency, writes, cost, usage: FileUsage::Recycled, now }
+            Disk { latency, writes, cost, is_write_once: false, now }
         }
 
         /// Fills segments with groups of `kb`, one every `period_ms` at most. Returns the kinds that follow them.
@@ -101,17 +116,15 @@ mod tests {
 
         fn fill_one(&mut self, kb: u32, period: Duration) -> char {
             let transfer = Duration::from_micros(8) * kb;
-            let time = match self.usage {
-                FileUsage::Recycled => self.latency + transfer * 2,
-                _ => self.latency * self.writes + transfer,
-            };
+            let time =
+                if self.is_write_once { self.latency * self.writes + transfer } else { self.latency + transfer * 2 };
             for _ in 0..GROUPS {
                 self.cost.record(self.now, time, u64::from(kb) * 1_000);
                 self.now += time.max(period);
             }
 
-            self.usage = self.cost.seal(self.usage, self.now);
-            if self.usage == FileUsage::Recycled { 'r' } else { 'w' }
+            self.is_write_once = self.cost.seal(self.is_write_once, self.now) != Bottleneck::Latency;
+            if self.is_write_once { 'w' } else { 'r' }
         }
     }
 
@@ -137,6 +150,21 @@ mod tests {
     }
 
     #[test]
+    fn pauses_between_bursts_change_nothing() {
+        let mut disk = Disk::new(2_000, 2);
+        assert_eq!(disk.fill(2_000, 0, 2) + &disk.fill(2_000, 500, 3), "wwwww");
+    }
+
+    #[test]
+    fn many_small_groups_do_not_outweigh_the_bytes_of_a_few_large_ones() {
+        let mut disk = Disk::new(2_000, 2);
+        for _ in 0..GROUPS * 4 {
+            disk.cost.record(disk.now, disk.latency, 1_000);
+        }
+        assert_eq!(disk.fill(2_000, 0, 1), "w");
+    }
+
+    #[test]
     fn a_steady_load_does_not_alternate() {
         for kb in [16, 64, 128, 200, 240, 260, 320, 1_000, 4_000] {
             for period_ms in [0, 5, 20, 500] {
@@ -153,6 +181,6 @@ mod tests {
 
     #[test]
     fn without_syncs_nothing_is_written_twice() {
-        assert_eq!(DiskCost::default().seal(FileUsage::Recycled, Instant::now()), FileUsage::WriteOnce);
+        assert_eq!(DiskCost::default().seal(false, Instant::now()), Bottleneck::Cpu);
     }
 }

@@ -1,0 +1,54 @@
+//! Decides which batches of a group can stay in a write-once segment. Ingestion copies the others into key order.
+
+use super::queue::Op;
+use crate::options::LARGE_BATCH;
+
+/// Small batches stay only if their log has this many bytes in the group. A read of that log from the disk then loads about
+/// twice its bytes at most.
+const MIN_RUN_BYTES: usize = 4 << 10;
+/// The block and index row of a smaller batch would add more than a tenth to it.
+const MIN_BLOCK_BYTES: usize = 1 << 10;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Placement {
+    LargeBatches,
+    /// Also runs of small batches of one log. They save bandwidth now, but are slower to read than sorted copies.
+    Runs,
+}
+
+impl Placement {
+    /// For each operation, whether it is a batch that stays.
+    pub(crate) fn staying(self, group: &[Op]) -> impl Iterator<Item = bool> {
+        group.chunk_by(|a, b| a.log() == b.log()).flat_map(move |run| {
+            let sizes = run.iter().map(|op| op.body().len());
+            let keeps_small = self == Placement::Runs && sizes.clone().sum::<usize>() >= MIN_RUN_BYTES;
+            let min_bytes = if keeps_small { MIN_BLOCK_BYTES } else { LARGE_BATCH };
+
+            sizes.map(move |bytes| bytes >= min_bytes)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::api::{Batch, RetentionClass};
+    use crate::log_state::Log;
+
+    fn append((log, bytes): (u64, usize)) -> Op {
+        let bytes = vec![0; bytes].into();
+        let batch = Batch { base_offset: 0, last_offset: 0, leader_epoch: 0, max_timestamp: 0, bytes };
+        Op::Append { log: Arc::new(Log::new(log, RetentionClass::Week)), seq: 0, batch }
+    }
+
+    #[test]
+    fn small_batches_stay_only_in_a_run_of_their_log() {
+        let group = [(1, 2_048), (1, 1_025), (1, 1_023), (2, 4_095), (3, LARGE_BATCH), (4, 4_096)].map(append);
+        let staying = |placement: Placement| placement.staying(&group).collect::<Vec<_>>();
+
+        assert_eq!(staying(Placement::LargeBatches), [false, false, false, false, true, false]);
+        assert_eq!(staying(Placement::Runs), [true, true, false, false, true, true]);
+    }
+}
