@@ -238,6 +238,10 @@ impl DeferredBytes for Step {
         self.0.bytes()
     }
 
+    fn memory(&self) -> usize {
+        self.0.memory()
+    }
+
     fn read_cached(&self) -> Option<Vec<Bytes>> {
         self.0.read_cached()
     }

@@ -285,7 +285,9 @@ where
         let before = self.send_queue.memory();
         match self.send_queue.poll_read_deferred(cx) {
             Poll::Ready(Ok(())) => {
-                self.shared.service.answer_memory().add(self.send_queue.memory() - before);
+                let memory = self.shared.service.answer_memory();
+                memory.add(self.send_queue.memory());
+                memory.remove(before);
                 Ok(true)
             }
             Poll::Ready(Err(error)) => Err(CloseReason::Refused(format!("cannot complete a response: {error}"))),

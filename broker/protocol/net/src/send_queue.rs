@@ -22,7 +22,8 @@ pub struct SendQueue {
     segments: VecDeque<Part>,
     /// Includes deferred bytes.
     bytes: usize,
-    deferred_bytes: usize,
+    /// In bytes. A deferred segment counts with what it takes until it is read.
+    memory: usize,
     /// Reads the first segment from the disk.
     reading: Option<JoinHandle<io::Result<Vec<Bytes>>>>,
 }
@@ -32,11 +33,9 @@ impl SendQueue {
     pub fn push(&mut self, frame: Frame) {
         for segment in frame.into_parts() {
             let size = segment.size();
-            if matches!(segment, Part::Deferred(_)) {
-                self.deferred_bytes += size;
-            }
             if size > 0 {
                 self.bytes += size;
+                self.memory += if let Part::Deferred(deferred) = &segment { deferred.memory() } else { size };
                 self.segments.push_back(segment);
             }
         }
@@ -47,10 +46,9 @@ impl SendQueue {
         self.bytes
     }
 
-    /// The bytes that are in memory.
     #[inline]
     pub fn memory(&self) -> usize {
-        self.bytes - self.deferred_bytes
+        self.memory
     }
 
     #[inline]
@@ -79,7 +77,7 @@ impl SendQueue {
         };
         debug_assert_eq!(pieces.iter().map(Bytes::len).sum::<usize>(), deferred.size(), "the size has been sent");
 
-        self.deferred_bytes -= deferred.size();
+        self.memory = self.memory - deferred.memory() + deferred.size();
         self.segments.pop_front();
         for piece in pieces.into_iter().rev() {
             self.segments.push_front(Part::Bytes(piece));
@@ -120,6 +118,7 @@ impl SendQueue {
 
     fn advance(&mut self, mut written: usize) {
         self.bytes -= written;
+        self.memory -= written;
         while written > 0 {
             let Some(Part::Bytes(front)) = self.segments.front_mut() else {
                 break;

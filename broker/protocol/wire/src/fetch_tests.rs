@@ -166,6 +166,10 @@ impl DeferredBytes for Later {
         self.0.len()
     }
 
+    fn memory(&self) -> usize {
+        self.0.len()
+    }
+
     fn read_cached(&self) -> Option<Vec<Bytes>> {
         None
     }

@@ -118,6 +118,8 @@ pub enum CachedRead {
 /// Consecutive batches that a read has selected. Reading them later returns the same bytes, or fails.
 pub trait DeferredBatches: Send + Sync {
     fn bytes(&self) -> usize;
+    /// The bytes that their index takes until they are read. For tiny batches it exceeds their own.
+    fn memory(&self) -> usize;
     fn last_offset(&self) -> i64;
     /// Never waits for the disk. `None` means: use [`DeferredBatches::read`].
     fn read_cached(&self) -> Option<Vec<Bytes>>;

@@ -8,10 +8,10 @@ use bytes::Bytes;
 use crc_fast::crc32_iscsi;
 use millrace_kv::{StoreError, corrupt};
 
-use crate::api::{DeferredBatches, Plog, ReadChunk, ReadSpec};
+use crate::api::{BatchMeta, DeferredBatches, Plog, ReadChunk, ReadSpec};
 use crate::db::engine::Engine;
 use crate::db::read::{self, STEP_BYTES};
-use crate::rows::ExtentRow;
+use crate::rows::{ExtentRow, Place};
 
 struct Step {
     log: Arc<dyn Plog>,
@@ -56,6 +56,11 @@ fn divide(rows: &[ExtentRow]) -> Vec<Vec<ExtentRow>> {
 impl DeferredBatches for Step {
     fn bytes(&self) -> usize {
         self.rows.iter().map(ExtentRow::bytes).sum::<u64>() as usize
+    }
+
+    fn memory(&self) -> usize {
+        let batches: usize = self.rows.iter().map(|row| row.batches.len()).sum();
+        self.rows.capacity() * size_of::<ExtentRow>() + batches * (size_of::<BatchMeta>() + size_of::<Place>())
     }
 
     fn last_offset(&self) -> i64 {

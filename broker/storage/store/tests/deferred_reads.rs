@@ -60,6 +60,8 @@ fn the_steps_have_the_batches_of_a_whole_read_whether_or_not_they_stay_cached() 
         let expected = logs[0].read(READ).unwrap().batches;
         let selected = steps(&*logs[0]).unwrap();
         assert!(selected.iter().all(|step| step.bytes() <= size.max(256 << 10)));
+        let memory: usize = selected.iter().map(|step| step.memory()).sum();
+        assert!((expected.len() * size_of::<BatchMeta>()..READ.max_bytes / 8).contains(&memory), "{memory}");
         assert!(read_all(&selected).unwrap() == expected, "{size} bytes each");
 
         for path in data_files(&s) {
