@@ -108,6 +108,9 @@ fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     let rows = chosen(&args.rows)?;
+    let has_curve = rows.iter().any(|row| row == "end-to-end");
+    anyhow::ensure!(has_curve || args.latency_plot.is_none(), "--latency-plot draws end-to-end; add it to --rows");
+
     if args.cloud_disk && std::env::var_os(ON_CLOUD_DISK).is_none() {
         return run_on_cloud_disk(args.disk_mb_per_second);
     }
