@@ -242,7 +242,8 @@ pub trait Plog: Send + Sync {
     /// `old` there. Needs no lock of the caller; blocks on disk.
     fn replace(&self, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError>;
     fn set_class(&self, class: RetentionClass);
-    /// Sets how long after their deletion the log's batches may stay on the disk before erasure begins. Not stored.
+    /// Sets how long after their deletion the log's batches may stay on the disk before erasure begins. Not stored:
+    /// after a restart it is zero.
     fn set_delete_delay(&self, _delay: Duration) {}
     /// Marks later appends as copies of data that other replicas serve. They are evicted from the page cache.
     fn set_copy(&self, copy: bool);

@@ -89,6 +89,11 @@ impl Log {
         }
     }
 
+    /// A log found at startup. Its delete delay is not stored and may have passed, so it has none until one is set.
+    pub(crate) fn recovered(id: PlogId, class: RetentionClass) -> Self {
+        Log { delete_delay_ms: AtomicU32::new(0), ..Log::new(id, class) }
+    }
+
     pub(crate) fn class(&self) -> RetentionClass {
         RetentionClass::from_number(self.class.load(Ordering::Relaxed)).unwrap_or(RetentionClass::Forever)
     }

@@ -154,9 +154,8 @@ fn run(mut s: OnDisk, steps: &[Step]) {
         apply(&mut s, &mut live, step, id(n));
     }
 
-    // A restart ends the default delay, which applies to upgraded files, merged ones and the replayed journal.
+    // A restart ends the default delay, which applies to upgraded files and merged ones.
     s.format = 3;
-    restart(&mut s);
     restart(&mut s);
     s.reclaim();
     restart(&mut s);
@@ -224,6 +223,31 @@ fn an_idle_store_erases_a_deleted_log_without_a_restart() {
         apply(&mut s, &mut live, &Step::Delete(0), 0);
         assert_only_live_bytes_remain(&s, &live);
     }
+}
+
+#[test]
+fn a_crash_right_after_a_deletion_does_not_delay_its_erasure() {
+    for step in [Step::Delete(0), Step::LogStart(0, 90), Step::Truncate(0, 50)] {
+        for size in [100, 60_000] {
+            let mut s = OnDisk::new();
+            let mut live = two_logs(&mut s, size);
+            apply(&mut s, &mut live, &step, 0);
+            restart(&mut s);
+            assert_only_live_bytes_remain(&s, &live);
+        }
+    }
+}
+
+/// As when its topic was deleted while the broker was down.
+#[test]
+fn a_log_whose_delay_is_unknown_is_erased_at_once() {
+    let mut s = OnDisk::new();
+    let mut live = two_logs(&mut s, 100);
+    restart(&mut s);
+
+    open(&s, 0).0.delete().unwrap();
+    live.retain(|(id, _), _| *id != 0);
+    assert_only_live_bytes_remain(&s, &live);
 }
 
 #[test]

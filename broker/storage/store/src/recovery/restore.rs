@@ -35,7 +35,7 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
             return Err(corrupt(engine.path(), "malformed head row"));
         };
 
-        let log = Log::new(id, head.class);
+        let log = Log::recovered(id, head.class);
         {
             let state = &mut *log.state.lock();
             state.log_start = head.log_start;
@@ -155,7 +155,7 @@ fn first_failed(dir: &Path, error: &std::io::Error) -> StoreError {
 /// Replays one journal frame.
 fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
     let logs = &mut *core.logs.write();
-    let log = logs.entry(entry.log).or_insert_with(|| Arc::new(Log::new(entry.log, entry.class))).clone();
+    let log = logs.entry(entry.log).or_insert_with(|| Arc::new(Log::recovered(entry.log, entry.class))).clone();
     log.set_class(entry.class);
 
     let state = &mut *log.state.lock();
