@@ -3,8 +3,8 @@
 use super::queue::Op;
 use crate::options::LARGE_BATCH;
 
-/// Small batches stay only if their log has this many bytes in the group. A read of that log from the disk then loads about
-/// twice its bytes at most.
+/// Small batches stay only if those of their log have this many bytes in the group. A read from the disk loads whole pages,
+/// so shorter runs would multiply its bytes.
 const MIN_RUN_BYTES: usize = 4 << 10;
 /// The block and index row of a smaller batch would add more than a tenth to it.
 const MIN_BLOCK_BYTES: usize = 1 << 10;
@@ -21,7 +21,8 @@ impl Placement {
     pub(crate) fn staying(self, group: &[Op]) -> impl Iterator<Item = bool> {
         group.chunk_by(|a, b| a.log() == b.log()).flat_map(move |run| {
             let sizes = run.iter().map(|op| op.body().len());
-            let keeps_small = self == Placement::Runs && sizes.clone().sum::<usize>() >= MIN_RUN_BYTES;
+            let in_blocks = sizes.clone().filter(|bytes| *bytes >= MIN_BLOCK_BYTES);
+            let keeps_small = self == Placement::Runs && in_blocks.sum::<usize>() >= MIN_RUN_BYTES;
             let min_bytes = if keeps_small { MIN_BLOCK_BYTES } else { LARGE_BATCH };
 
             sizes.map(move |bytes| bytes >= min_bytes)
@@ -45,10 +46,14 @@ mod tests {
 
     #[test]
     fn small_batches_stay_only_in_a_run_of_their_log() {
-        let group = [(1, 2_048), (1, 1_025), (1, 1_023), (2, 4_095), (3, LARGE_BATCH), (4, 4_096)].map(append);
-        let staying = |placement: Placement| placement.staying(&group).collect::<Vec<_>>();
+        let staying = |placement: Placement, batches: &[(u64, usize)]| {
+            let group: Vec<Op> = batches.iter().copied().map(append).collect();
+            placement.staying(&group).collect::<Vec<_>>()
+        };
+        let batches = [(1, 3_072), (1, 1_023), (1, 1_024), (2, 4_095), (3, LARGE_BATCH), (4, 4_096)];
 
-        assert_eq!(staying(Placement::LargeBatches), [false, false, false, false, true, false]);
-        assert_eq!(staying(Placement::Runs), [true, true, false, false, true, true]);
+        assert_eq!(staying(Placement::LargeBatches, &batches), [false, false, false, false, true, false]);
+        assert_eq!(staying(Placement::Runs, &batches), [true, false, true, false, true, true]);
+        assert_eq!(staying(Placement::Runs, &[(1, 3_073), (1, 1_023)]), [false, false], "copies are not in the run");
     }
 }

@@ -151,6 +151,10 @@ impl Committer {
             let started = Instant::now();
             let end = writer.write(header, changes.clone().map(Op::body), file, active.position)?;
             let written = Instant::now();
+            debug_assert!(
+                end <= file.size(),
+                "a group stays within the allocated space, so a full disk cannot fail it"
+            );
             if sync {
                 file.sync()?;
                 delay.synced(written.elapsed());
