@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use memchr::memmem;
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics, proc};
+use millrace_tests::certs::Authority;
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, kafka_tool, metrics, proc};
 use millrace_tests::raw::calls::{FETCH_VERSION, fetch_body, fetch_response};
 use millrace_tests::raw::{Conn, FetchPart, fill, key};
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -56,8 +57,13 @@ fn part(partition: i32, offset: i64) -> FetchPart<'static> {
     FetchPart { topic: TOPIC, partition, offset, max_bytes: 3 << 20 }
 }
 
-/// The first read of a file opens it, and takes no steps.
+/// The first read of a file opens it, and takes no steps. A read before its ingestion does not open it.
 fn open_files(broker: &Broker) -> Result<()> {
+    let has_records = |path: &&PathBuf| path.metadata().is_ok_and(|file| file.len() > 4 * VALUE_BYTES as u64);
+    proc::wait_for("four data files", TIMEOUT, || {
+        Ok((data_files(broker)?.iter().filter(has_records).count() >= 4).then_some(()))
+    })?;
+
     let mut conn = Conn::open(broker.port())?;
     for offset in (0..RECORDS as i64).step_by(50) {
         assert_eq!(conn.fetch(&part(0, offset), 0)?.error, 0);
@@ -155,9 +161,59 @@ fn a_stalled_consumer_gets_its_responses_in_order_after_the_page_cache_has_lost_
 }
 
 #[test]
+fn a_client_with_a_request_quota_gets_a_response_that_is_already_read() -> Result<()> {
+    let port = free_port()?;
+    let (broker, config) = start(Spec::new(Peer::Millrace)?.set("http.listeners", &format!("127.0.0.1:{port}")))?;
+    let quota = "--alter --entity-type clients --entity-default --add-config request_percentage=1000";
+    let args = format!("--bootstrap-server {} {quota}", broker.addr());
+    kafka_tool(&[], "org.apache.kafka.tools.ConfigCommand", &args.split(' ').collect::<Vec<_>>())?;
+
+    produce(&producer(&mut config.clone())?, 0..RECORDS)?;
+    open_files(&broker)?;
+
+    let mut stalled = Conn::open(broker.port())?;
+    stalled.send(key::FETCH, FETCH_VERSION, &fetch_body(&part(0, 0), 0, 1))?;
+    stalled.stream().peek(&mut [0])?;
+    assert!(response_memory(port)? > 1 << 20, "the quota would not count a later read");
+
+    drop(stalled);
+    broker.stop().map(drop)
+}
+
+#[test]
+fn the_java_consumer_reads_every_record_over_tls() -> Result<()> {
+    let spec = Spec::new(Peer::Millrace)?;
+    let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
+    let address = format!("localhost:{}", free_port()?);
+    let listeners = format!("PLAINTEXT://{},SSL://{address}", spec.addr());
+    let spec = spec.set("listeners", &listeners).set("ssl.keystore.type", "PEM");
+
+    let (broker, config) = start(spec.set("ssl.keystore.location", &authority.issue("broker")))?;
+    produce(&producer(&mut config.clone())?, 0..RECORDS)?;
+    open_files(&broker)?;
+
+    // The consumer verifies each batch's CRC.
+    let args = format!(
+        "--bootstrap-server {address} --topic {TOPIC} --partition 1 --offset earliest --max-messages {RECORDS} \
+         --timeout-ms 60000 --formatter-property print.offset=true --formatter-property print.value=false \
+         --command-property security.protocol=SSL --command-property ssl.truststore.type=PEM \
+         --command-property ssl.truststore.location={}",
+        authority.file
+    );
+    let args: Vec<&str> = args.split(' ').collect();
+    let printed = kafka_tool(&[], "org.apache.kafka.tools.consumer.ConsoleConsumer", &args)?;
+
+    let offsets: Vec<&str> = printed.lines().filter_map(|line| line.strip_prefix("Offset:")).collect();
+    assert_eq!(offsets, (0..RECORDS).map(|offset| offset.to_string()).collect::<Vec<_>>());
+    broker.stop().map(drop)
+}
+
+#[test]
 fn damage_closes_one_connection_and_stops_only_its_partition() -> Result<()> {
     const DAMAGED: u64 = 100;
-    let (broker, config) = start(Spec::new(Peer::Millrace)?.expect_log("damage").expect_log("checksum"))?;
+    let spec = Spec::new(Peer::Millrace)?.expect_log("damage").expect_log("checksum");
+    // The consumer must be the first to find the damage.
+    let (broker, config) = start(spec.set("log.scrub.bytes.per.second", "0"))?;
     let producer = producer(&mut config.clone())?;
     // The damaged record begins a batch.
     produce(&producer, 0..DAMAGED)?;

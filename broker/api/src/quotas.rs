@@ -13,6 +13,11 @@ impl<N: ?Sized> Cx<N> {
         }
     }
 
+    /// Whether the handler's time counts against a quota.
+    pub(crate) fn has_request_quota(&self) -> bool {
+        self.charge.as_ref().is_some_and(|charge| charge.meters.request_time().is_some())
+    }
+
     /// Whether the client has exhausted its fetch quota and gets no records. If so, its connection is throttled.
     pub fn is_fetch_throttled(&self) -> bool {
         let Some(charge) = &self.charge else { return false };

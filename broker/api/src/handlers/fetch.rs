@@ -48,8 +48,8 @@ pub(crate) fn stream(
     cx: Cx,
     request: FetchRequest,
 ) -> impl Future<Output = Response<StreamedFetchResponse>> + Send + 'static {
-    // A front end would report a closed connection to its own client.
-    let may_defer = cx.conn.accepts_deferred() && !cx.claims_front_end();
+    // A front end would report a closed connection to its own client. A request quota counts only the handler's time.
+    let may_defer = cx.conn.accepts_deferred() && !cx.claims_front_end() && !cx.has_request_quota();
     serve(cx, request, may_defer)
 }
 
