@@ -12,7 +12,7 @@ use super::endpoint::Endpoint;
 use super::latency::{self, Latencies};
 use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
-use super::{GB, Meter, Variant};
+use super::{GB, Meter, Variant, disk_stalls};
 use crate::harness::{Broker, proc};
 use crate::raw::Conn;
 
@@ -140,7 +140,8 @@ impl Bench {
         self.produce(&broker, BATCH, WARM_UP_GB)?;
         set_quota(&broker, GREEDY, RATE)?;
         let others = Route::to_one(&broker, PARTITIONS);
-        let measure = |length| latency::open_loop(&others, TOPIC, OTHERS, length, &self.options);
+        let measure =
+            |length| disk_stalls::during(|| latency::open_loop(&others, TOPIC, OTHERS, length, &self.options));
         measure(length / 4)?;
         let alone = measure(length)?;
         let stop = AtomicBool::new(false);
@@ -156,11 +157,12 @@ impl Bench {
         })?;
         let rate = greedy.values as f64 / 1e6 / greedy.wall.as_secs_f64();
         self.add("producer with a quota of 10 MB/s, MB/s in its first 20 s", variant, rate);
-        let mut report = |what: &str, latencies: &Latencies| {
+        let mut report = |what: &str, (latencies, stall_ms): &(Latencies, f64)| {
             for (name, q) in [("p50", 0.5), ("p99", 0.99)] {
                 let ms = latencies.acks.value_at_quantile(q) as f64 / 1e3;
                 self.add(&format!("others' acks {what}, {name} ms"), variant, ms);
             }
+            self.add(&format!("others' acks {what}, longest disk stall ms"), variant, *stall_ms);
         };
         report("without it", &alone);
         report("beside it", &beside);

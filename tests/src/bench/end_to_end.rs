@@ -8,7 +8,7 @@ use super::cluster::TOPIC;
 use super::report::CurvePoint;
 use super::scenarios::{Bench, Row};
 use super::workload::{Producers, Rate, Step, Workload};
-use super::{RECORD, Variant, drop_caches};
+use super::{RECORD, Variant, disk_stalls, drop_caches};
 use crate::cluster::Cluster;
 
 /// Row names for the command line.
@@ -47,13 +47,15 @@ impl Bench {
     }
 
     fn measure_step(&mut self, variant: Variant, workload: &mut Workload, partitions: i32, rate: u32) -> Result<Step> {
-        let (step, used) = workload.produce(Rate::PerSecond(rate), self.options.time(STEP))?;
+        let produce = || workload.produce(Rate::PerSecond(rate), self.options.time(STEP));
+        let ((step, used), stall_ms) = disk_stalls::during(produce)?;
 
         let row = format!("{partitions} partitions, {rate} records/s");
         self.flag_noise(&row, variant, &used);
         self.add(&format!("{row}, end-to-end p50 ms"), variant, step.end_to_end_ms.p50);
         self.add(&format!("{row}, end-to-end p99 ms"), variant, step.end_to_end_ms.p99);
         self.add(&format!("{row}, brokers' CPU %"), variant, used.cpu / used.wall * 100.0);
+        self.add(&format!("{row}, longest disk stall ms"), variant, stall_ms);
         Ok(step)
     }
 

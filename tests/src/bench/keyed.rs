@@ -71,6 +71,7 @@ impl Bench {
         cluster.create_topic(TOPIC, PARTITIONS, 1, variant.topic_configs())?;
         let mut workload = Workload::start(&cluster, TOPIC, producers)?;
         workload.produce(Rate::Unlimited, self.options.time(WARM_UP))?;
+        fill_page_cache()?;
 
         let (step, used) = workload.produce(Rate::Unlimited, self.options.time(LENGTH))?;
         let bytes = step.records as f64 * producers.value_bytes as f64;

@@ -10,6 +10,7 @@ pub mod compaction;
 pub mod console;
 pub mod consumer_groups;
 pub mod disk;
+pub mod disk_stalls;
 pub mod drain;
 pub mod end_to_end;
 pub mod endpoint;
@@ -235,11 +236,15 @@ pub enum Transfer {
 pub fn device_bytes(dir: &Path, transfer: Transfer) -> anyhow::Result<u64> {
     const SECTOR: u64 = 512;
     Command::new("sync").status()?;
-    let dev = fs::metadata(dir)?.dev();
-    let (major, minor) = (rustix::fs::major(dev), rustix::fs::minor(dev));
-    let stat = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat"))?;
+    let stat = fs::read_to_string(device_stat(dir)?)?;
     let sectors: u64 = stat.split_whitespace().nth(transfer as usize).context("short block stat")?.parse()?;
     Ok(sectors * SECTOR)
+}
+
+/// The `stat` file of `dir`'s block device.
+fn device_stat(dir: &Path) -> anyhow::Result<PathBuf> {
+    let device = fs::metadata(dir)?.dev();
+    Ok(format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device)).into())
 }
 
 /// Empties the page cache; needs root.

@@ -7,7 +7,7 @@ use super::endpoint::Endpoint;
 use super::load::{self, Load, PARTITIONS, Route};
 use super::report::Report;
 use super::{
-    GB, MIB, Meter, NOISE_THRESHOLD, Options, Transfer, Used, Variant, device_bytes, disk, drop_caches,
+    GB, MIB, Meter, NOISE_THRESHOLD, Options, Transfer, Used, Variant, device_bytes, disk, disk_stalls, drop_caches,
     fill_page_cache, latency, tools,
 };
 use crate::harness::{Broker, Peer, proc};
@@ -213,7 +213,8 @@ impl Bench {
         // Without a warm-up, Kafka's p99 measures its JIT compiler.
         latency::open_loop(&routes, TOPIC, 2_000, length / 3, &self.options)?;
         let meter = Meter::start(&broker)?;
-        let done = latency::open_loop(&routes, TOPIC, 2_000, length, &self.options)?;
+        let (done, stall_ms) =
+            disk_stalls::during(|| latency::open_loop(&routes, TOPIC, 2_000, length, &self.options))?;
         let used = meter.stop()?;
         self.flag_noise("latency", variant, &used);
         self.add("2,000 × 100 B per s, acked/s", variant, done.acked_per_second);
@@ -225,6 +226,7 @@ impl Bench {
             );
         }
         self.add("2,000 × 100 B per s, broker CPU %", variant, used.cpu / used.wall * 100.0);
+        self.add("2,000 × 100 B per s, longest disk stall ms", variant, stall_ms);
         broker.kill9()?;
 
         let syncs = disk::sync_latencies(2_000, length)?;
