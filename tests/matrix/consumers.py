@@ -21,8 +21,9 @@ class Consumer:
         self.producers = [producer for producer in producers if producer.driver is driver]
         self.outcome = Outcome()
 
-    def open(self, metadata_age_ms: int) -> None:
-        self.inbox = self.driver.post(self.name, "consume", metadata_age_ms, *(it.name for it in self.producers))
+    def open(self, metadata_age_ms: int, brokers: str) -> None:
+        topics = [producer.name for producer in self.producers]
+        self.inbox = self.driver.post(self.name, "consume", metadata_age_ms, brokers, *topics)
 
     def has_committed(self) -> bool:
         committed = committed_offsets(self.name)

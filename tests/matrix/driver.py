@@ -1,6 +1,5 @@
 """Starts the driver of each client library, and exchanges lines with it."""
 
-import os
 import queue
 import subprocess
 import sys
@@ -9,8 +8,8 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from local_cluster import NODES, TIMEOUT_SECONDS
-from nodes import BUILD, HOST, JAVA, LOGS, port
+from local_cluster import TIMEOUT_SECONDS
+from nodes import BUILD, JAVA, LOGS
 
 SOURCES = Path(__file__).with_name("drivers")
 COMMANDS = {
@@ -42,7 +41,6 @@ class Driver:
         self.log = (LOGS / f"{client}.log").open("ab", buffering=0)
         self.process = subprocess.Popen(
             COMMANDS[client],
-            env=os.environ | {"BROKERS": ",".join(f"{HOST}:{port(node)}" for node in NODES)},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self.log,

@@ -125,6 +125,18 @@ def fetch_limit(workload: Workload, _: Nodes) -> None:
     workload.open_consumers()
 
 
+def truncated_response(workload: Workload, _: Nodes) -> None:
+    create_topics(workload.topics)
+    workload.open_producers()
+    for producer in workload.producers:
+        producer.padding_bytes = 3000
+    workload.write()
+
+    workload.proxy.truncations.update(consumer.name for consumer in workload.consumers)
+    workload.open_consumers(proxied=True)
+    assert not workload.proxy.truncations, f"no response was truncated for {workload.proxy.truncations}"
+
+
 def rejected_first_batch(workload: Workload, _: Nodes) -> None:
     create_topics(workload.topics)
     workload.open_producers()
@@ -177,6 +189,7 @@ EVENTS: dict[str, Callable[[Workload, Nodes], None]] = {
     "rolling-restart": rolling_restart,
     "automatic-creation": automatic_creation,
     "fetch-limit": fetch_limit,
+    "truncated-response": truncated_response,
     "rejected-first-batch": rejected_first_batch,
     "first-batches-in-flight": partial(batches_in_flight, are_first=True),
     "later-batches-in-flight": partial(batches_in_flight, are_first=False),

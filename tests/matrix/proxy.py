@@ -1,4 +1,4 @@
-"""Forwards the connections of the nodes' second listener, and holds back chosen requests."""
+"""Forwards the connections of the nodes' second listener, holds back chosen requests, and truncates responses."""
 
 import socket
 import struct
@@ -17,10 +17,13 @@ SIZE_BYTES = 4
 REQUEST_HEADER = struct.Struct(">4xh2xih")
 # Skips the size. Has the correlation id.
 RESPONSE_HEADER = struct.Struct(">4xi")
+# A longer Fetch response has records.
+TRUNCATED_BYTES = 2000
 
 
 class Api(IntEnum):
     PRODUCE = 0
+    FETCH = 1
     API_VERSIONS = 18
     ADD_PARTITIONS_TO_TXN = 24
     ADD_OFFSETS_TO_TXN = 25
@@ -55,7 +58,7 @@ def disconnect(target: socket.socket) -> None:
 class Connection:
     """While it is held, it queues requests and responses, and the broker does not notice if the client disconnects."""
 
-    def __init__(self, client: socket.socket, broker: socket.socket) -> None:
+    def __init__(self, client: socket.socket, broker: socket.socket, truncations: set[str]) -> None:
         self.client = client
         self.broker = broker
         self.lock = threading.Lock()
@@ -65,9 +68,15 @@ class Connection:
         self.requests: deque[Request] = deque()
         # By correlation id.
         self.responses: dict[int, bytes] = {}
+        self.truncations = truncations
+        # The client id of each Fetch in flight, by correlation id.
+        self.fetches: dict[int, str] = {}
 
     def forward_request(self, request: Request, hold: bool) -> None:
         with self.lock:
+            if request.api == Api.FETCH:
+                self.fetches[request.correlation_id] = request.client_id
+
             self.is_held |= hold
             if self.is_held:
                 self.requests.append(request)
@@ -76,9 +85,16 @@ class Connection:
 
     def forward_responses(self) -> None:
         for frame in read_frames(self.broker):
+            (correlation_id,) = RESPONSE_HEADER.unpack_from(frame)
             with self.lock:
+                consumer = self.fetches.pop(correlation_id, "")
+                if consumer in self.truncations and len(frame) > TRUNCATED_BYTES:
+                    self.truncations.discard(consumer)
+                    send(self.client, frame[:TRUNCATED_BYTES])
+                    break
+
                 if self.is_held:
-                    self.responses[RESPONSE_HEADER.unpack_from(frame)[0]] = frame
+                    self.responses[correlation_id] = frame
                 else:
                     send(self.client, frame)
 
@@ -134,6 +150,8 @@ class Proxy:
     def __init__(self) -> None:
         # By client id and API key, until the request arrives.
         self.holds: dict[tuple[str, int], Hold] = {}
+        # The client ids whose connection closes in the middle of their next Fetch response with records.
+        self.truncations: set[str] = set()
         for node in NODES:
             listener = socket.create_server((HOST, proxy_port(node)))
             threading.Thread(target=self.accept, args=(listener, node), daemon=True).start()
@@ -153,7 +171,7 @@ class Proxy:
             for side in (client, broker):
                 side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
-            connection = Connection(client, broker)
+            connection = Connection(client, broker, self.truncations)
             responses = threading.Thread(target=connection.forward_responses, daemon=True)
             responses.start()
             self.forward_requests(connection)

@@ -17,6 +17,10 @@ from proxy import Proxy
 METADATA_AGE_MS = 300_000
 
 
+def brokers(proxied: bool) -> str:
+    return ",".join(f"{HOST}:{proxy_port(node) if proxied else port(node)}" for node in NODES)
+
+
 class Workload:
     def __init__(self, event: str, drivers: list[Driver], proxy: Proxy) -> None:
         self.drivers = drivers
@@ -39,16 +43,15 @@ class Workload:
             list(pool.map(run, [it for it in self.producers if it.outcome.grade > Grade.STOPS]))
 
     def open_producers(self, *, proxied: bool = False) -> None:
-        brokers = ",".join(f"{HOST}:{proxy_port(node) if proxied else port(node)}" for node in NODES)
-        self.each_producer(lambda it: it.open(self.metadata_age_ms, brokers))
+        self.each_producer(lambda it: it.open(self.metadata_age_ms, brokers(proxied)))
 
     def write(self, rounds: int = 1) -> None:
         for _ in range(rounds):
             self.each_producer(Producer.write)
 
-    def open_consumers(self) -> None:
+    def open_consumers(self, *, proxied: bool = False) -> None:
         for consumer in self.consumers:
-            consumer.open(self.metadata_age_ms)
+            consumer.open(self.metadata_age_ms, brokers(proxied))
         self.verify()
 
     def verify(self) -> None:

@@ -27,8 +27,8 @@ function openProducer(name, metadataAgeMs, brokers, options) {
   return clients.get(name).connect();
 }
 
-async function consume(name, metadataAgeMs, ...topics) {
-  const consumer = createKafka(name, process.env.BROKERS).consumer({
+async function consume(name, metadataAgeMs, brokers, ...topics) {
+  const consumer = createKafka(name, brokers).consumer({
     groupId: name,
     metadataMaxAge: Number(metadataAgeMs),
     maxBytesPerPartition: 4096,

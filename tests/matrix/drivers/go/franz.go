@@ -55,8 +55,9 @@ func (c *franzClient) abort() error {
 
 func (c *franzClient) close() { c.producer.Close() }
 
-func (c *franzClient) consume(ctx context.Context, metadataAge time.Duration, topics []string) error {
-	consumer, err := newFranz(metadataAge, brokers,
+func (c *franzClient) consume(ctx context.Context, metadataAge time.Duration, seeds, topics []string) error {
+	consumer, err := newFranz(metadataAge, seeds,
+		kgo.ClientID(c.name),
 		kgo.ConsumerGroup(c.name),
 		kgo.ConsumeTopics(topics...),
 		kgo.AutoCommitInterval(commitInterval),

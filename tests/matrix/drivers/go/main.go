@@ -17,8 +17,6 @@ const (
 	transactionTimeout  = 10 * time.Minute
 )
 
-var brokers = strings.Split(os.Getenv("BROKERS"), ",")
-
 // client is one producer or one consumer.
 type client interface {
 	openProducer(metadataAge time.Duration, seeds []string, transactional bool) error
@@ -28,7 +26,7 @@ type client interface {
 	commit() error
 	abort() error
 	close()
-	consume(ctx context.Context, metadataAge time.Duration, topics []string) error
+	consume(ctx context.Context, metadataAge time.Duration, seeds, topics []string) error
 }
 
 var libraries = map[string]func(name string) client{
@@ -60,7 +58,7 @@ func (i *instance) execute(command string, arguments []string) error {
 		i.close()
 		return nil
 	case "consume":
-		return i.consume(i.ctx, milliseconds(arguments[0]), arguments[1:])
+		return i.consume(i.ctx, milliseconds(arguments[0]), strings.Split(arguments[1], ","), arguments[2:])
 	case "leave":
 		i.leave()
 		return nil

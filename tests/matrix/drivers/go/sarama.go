@@ -48,15 +48,16 @@ func (c *saramaClient) abort() error { return c.producer.AbortTxn() }
 
 func (c *saramaClient) close() { c.producer.Close() }
 
-func (c *saramaClient) consume(ctx context.Context, metadataAge time.Duration, topics []string) error {
+func (c *saramaClient) consume(ctx context.Context, metadataAge time.Duration, seeds, topics []string) error {
 	config := sarama.NewConfig()
+	config.ClientID = c.name
 	config.Metadata.RefreshFrequency = metadataAge
 	config.Consumer.Fetch.Default = partitionFetchBytes
 	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	config.Consumer.Offsets.AutoCommit.Interval = commitInterval
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 
-	group, err := sarama.NewConsumerGroup(brokers, c.name, config)
+	group, err := sarama.NewConsumerGroup(seeds, c.name, config)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,6 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /** Drives Kafka's Java client. The matrix's README describes the protocol. */
 public final class Driver {
-    private static final String BROKERS = System.getenv("BROKERS");
 
     private final Map<String, KafkaProducer<String, String>> producers = new ConcurrentHashMap<>();
     private final Set<String> consumers = ConcurrentHashMap.newKeySet();
@@ -90,7 +89,8 @@ public final class Driver {
 
     private void consume(String name, List<String> arguments) {
         Map<String, Object> config = Map.of(
-                "bootstrap.servers", BROKERS,
+                "bootstrap.servers", arguments.get(1),
+                "client.id", name,
                 "metadata.max.age.ms", arguments.get(0),
                 "group.id", name,
                 "auto.offset.reset", "earliest",
@@ -100,7 +100,7 @@ public final class Driver {
 
         consumers.add(name);
         try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-            consumer.subscribe(arguments.subList(1, arguments.size()));
+            consumer.subscribe(arguments.subList(2, arguments.size()));
             while (consumers.contains(name)) {
                 try {
                     consumer.poll(Duration.ofMillis(250)).forEach(record -> report(name, "record", record.value()));

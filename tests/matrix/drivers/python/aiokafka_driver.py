@@ -2,7 +2,7 @@
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition  # type: ignore[import-not-found]
 from aiokafka.errors import KafkaError  # type: ignore[import-not-found]
-from line_protocol import BROKERS, report, serve
+from line_protocol import report, serve
 
 
 class Client:
@@ -42,10 +42,11 @@ class Client:
     async def close(self) -> None:
         await self.producer.stop()
 
-    async def consume(self, metadata_age_ms: str, *topics: str) -> None:
+    async def consume(self, metadata_age_ms: str, brokers: str, *topics: str) -> None:
         consumer = AIOKafkaConsumer(
             *topics,
-            bootstrap_servers=BROKERS,
+            bootstrap_servers=brokers,
+            client_id=self.name,
             metadata_max_age_ms=int(metadata_age_ms),
             group_id=self.name,
             auto_offset_reset="earliest",

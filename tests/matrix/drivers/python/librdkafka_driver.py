@@ -1,7 +1,7 @@
 """Drives librdkafka through confluent-kafka."""
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition  # type: ignore[import-not-found]
-from line_protocol import BROKERS, report, serve
+from line_protocol import report, serve
 
 
 class Client:
@@ -42,14 +42,14 @@ class Client:
     def close(self) -> None:
         del self.producer
 
-    def consume(self, metadata_age_ms: str, *topics: str) -> None:
+    def consume(self, metadata_age_ms: str, brokers: str, *topics: str) -> None:
         config = {
             "group.id": self.name,
             "auto.offset.reset": "earliest",
             "auto.commit.interval.ms": 250,
             "max.partition.fetch.bytes": 4096,
         }
-        consumer = Consumer(common_config(self.name, metadata_age_ms, BROKERS) | config)
+        consumer = Consumer(common_config(self.name, metadata_age_ms, brokers) | config)
         consumer.subscribe(list(topics))
 
         while self.consuming:

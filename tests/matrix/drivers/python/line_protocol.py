@@ -1,12 +1,10 @@
 """The Python drivers' side of the protocol that the matrix's README describes."""
 
 import asyncio
-import os
 import sys
 import threading
 from collections.abc import Callable
 
-BROKERS = os.environ["BROKERS"]
 output = threading.Lock()
 
 
