@@ -40,7 +40,7 @@ pub mod video;
 pub mod workload;
 
 use std::fs;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -259,7 +259,7 @@ pub fn drop_caches() -> anyhow::Result<()> {
 pub fn fill_page_cache() -> anyhow::Result<()> {
     /// A sparse file, so reading it needs no disk I/O.
     static HOLE: OnceLock<fs::File> = OnceLock::new();
-    const PIECE: usize = 1 << 20;
+    const PIECE: usize = 1 << 30;
     let file = match HOLE.get() {
         Some(file) => file,
         None => {
@@ -268,13 +268,12 @@ pub fn fill_page_cache() -> anyhow::Result<()> {
             HOLE.get_or_init(|| file)
         }
     };
-    let (mut piece, mut at) = (vec![0; PIECE], 0);
-    loop {
-        match file.read_at(&mut piece, at)? {
-            0 => return Ok(()),
-            read => at += read as u64,
-        }
-    }
+
+    // This loads the pages without copying them.
+    let null = fs::File::options().write(true).open("/dev/null")?;
+    let mut position = 0;
+    while rustix::fs::sendfile(&null, file, Some(&mut position), PIECE)? > 0 {}
+    Ok(())
 }
 
 /// `MemAvailable` in bytes.

@@ -186,7 +186,7 @@ impl Bench {
         const STORE_THREADS: [&str; 2] = ["store-commit", "store-ingest"];
         let row = format!("produce {kib} KiB");
         let broker = self.start_with_topic(variant)?;
-        self.produce(&broker, kib << 10, WARM_UP_GB.min(gigabytes))?;
+        self.produce_on(&broker, kib << 10, WARM_UP_GB.min(gigabytes))?;
         let dir = broker.spec.data_dir();
         fill_page_cache()?;
         let device = device_bytes(&dir, Transfer::Written)?;
