@@ -16,6 +16,17 @@ const BATCH_BYTES: usize = 20_000;
 const RUNS: i64 = 3;
 const BATCHES_PER_RUN: i64 = 21;
 
+#[derive(Clone, Copy)]
+struct Load {
+    batch_bytes: usize,
+    /// The batches of each run that end a segment.
+    segment_ends: &'static [i64],
+}
+
+const LARGE_BATCHES: Load = Load { batch_bytes: BATCH_BYTES, segment_ends: &[5] };
+/// The first segment measures the disk, the second predicts, and the others are write-once.
+const SMALL_BATCHES: Load = Load { batch_bytes: 5_000, segment_ends: &[0, 1, 9] };
+
 fn read_files(root: &Path) -> Files {
     let (mut files, mut dirs) = (Files::new(), vec![root.to_owned()]);
     while let Some(dir) = dirs.pop() {
@@ -89,19 +100,21 @@ fn count(kv: &dyn Kv) -> Result<i64, StoreError> {
 }
 
 /// A store after three runs, with SSTs, journal segments and a WAL per run; and its state during the last run.
-fn log_store(mut s: OnDisk, end: fn(&mut OnDisk)) -> (Files, Files) {
+fn log_store(mut s: OnDisk, load: Load, end: fn(&mut OnDisk)) -> (Files, Files) {
     let mut stale = Files::new();
     for run in 0..RUNS {
         let recorder = Recorder::new();
         let log = s.store().open(1, DAY, recorder.clone()).unwrap();
         for offset in run * BATCHES_PER_RUN..(run + 1) * BATCHES_PER_RUN {
-            log.append(batch(offset, 1, BATCH_BYTES)).unwrap();
+            log.append(batch(offset, 1, load.batch_bytes)).unwrap();
             recorder.wait_durable(offset + 1);
             put(&*s.store().rows(), offset);
-            if offset % BATCHES_PER_RUN == 5 {
+            if load.segment_ends.contains(&(offset % BATCHES_PER_RUN)) {
                 s.ingest();
             }
         }
+
+        assert!(s.bottleneck != Bottleneck::Bandwidth || s.store().stats().written_once_bytes > 0);
         end(&mut s);
         if run < RUNS - 1 {
             stale = read_files(s.path());
@@ -115,9 +128,9 @@ fn open(path: &Path, expect: Expect) -> Result<Arc<RocksLogStore>, StoreError> {
     open_log_store(path, StoreOptions { expect, ..StoreOptions::small() }, Arc::new(LargestBase))
 }
 
-fn assert_no_silent_loss(s: OnDisk, end: fn(&mut OnDisk)) {
+fn assert_no_silent_loss(s: OnDisk, load: Load, end: fn(&mut OnDisk)) {
     const END: i64 = RUNS * BATCHES_PER_RUN;
-    let (intact, stale) = log_store(s, end);
+    let (intact, stale) = log_store(s, load, end);
     let mut refusals = 0;
     for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
@@ -127,7 +140,7 @@ fn assert_no_silent_loss(s: OnDisk, end: fn(&mut OnDisk)) {
                 assert_eq!((log.bounds().end, count(&*store.rows()).unwrap()), (END, END), "{what}");
                 for offset in 0..END {
                     match log.read(spec(offset, offset + 1)) {
-                        Ok(chunk) => assert!(chunk.batches == [batch(offset, 1, BATCH_BYTES).bytes], "{what}"),
+                        Ok(chunk) => assert!(chunk.batches == [batch(offset, 1, load.batch_bytes).bytes], "{what}"),
                         Err(error) => assert!(what.contains(".sst"), "{what}: {error}"),
                     }
                 }
@@ -144,22 +157,27 @@ fn assert_no_silent_loss(s: OnDisk, end: fn(&mut OnDisk)) {
 
 #[test]
 fn damage_after_a_crash_is_never_silent() {
-    assert_no_silent_loss(OnDisk::format_1(), OnDisk::crash);
+    assert_no_silent_loss(OnDisk::format_1(), LARGE_BATCHES, OnDisk::crash);
 }
 
 #[test]
 fn damage_to_write_once_segments_is_never_silent() {
-    assert_no_silent_loss(OnDisk::new(), OnDisk::crash);
+    assert_no_silent_loss(OnDisk::new(), LARGE_BATCHES, OnDisk::crash);
+}
+
+#[test]
+fn damage_to_small_batches_in_place_is_never_silent() {
+    assert_no_silent_loss(OnDisk::new().limited_by_bandwidth(), SMALL_BATCHES, OnDisk::crash);
 }
 
 #[test]
 fn damage_to_files_without_places_is_never_silent() {
-    assert_no_silent_loss(OnDisk::format_2(), OnDisk::crash);
+    assert_no_silent_loss(OnDisk::format_2(), LARGE_BATCHES, OnDisk::crash);
 }
 
 #[test]
 fn damage_after_a_clean_close_is_never_silent() {
-    assert_no_silent_loss(OnDisk::new(), OnDisk::close);
+    assert_no_silent_loss(OnDisk::new(), LARGE_BATCHES, OnDisk::close);
 }
 
 #[test]
@@ -199,7 +217,7 @@ fn flip_batch(files: &mut Files, dir: &str, offset: i64) {
 /// A power cut can lose the mark's last updates, and earlier releases wrote no mark.
 #[test]
 fn a_later_group_reveals_damage_without_the_mark() {
-    let (mut files, _) = log_store(OnDisk::new(), OnDisk::crash);
+    let (mut files, _) = log_store(OnDisk::new(), LARGE_BATCHES, OnDisk::crash);
     files.remove(Path::new("SYNCED_JOURNAL")).unwrap();
     assert!(open(write_files(&files).path(), Expect::Intact).is_ok());
     flip_batch(&mut files, "journal", RUNS * BATCHES_PER_RUN - 2);
@@ -216,7 +234,7 @@ fn salvage(store: &OfflineStore) -> Vec<i64> {
 #[test]
 fn an_offline_reader_reports_every_loss_and_changes_nothing() {
     const END: i64 = RUNS * BATCHES_PER_RUN;
-    let (intact, stale) = log_store(OnDisk::new(), OnDisk::crash);
+    let (intact, stale) = log_store(OnDisk::new(), LARGE_BATCHES, OnDisk::crash);
     for (what, files) in damages(&intact, &stale) {
         let dir = write_files(&files);
         let store = match OfflineStore::open(dir.path()) {
@@ -239,7 +257,7 @@ fn an_offline_reader_reports_every_loss_and_changes_nothing() {
 #[test]
 fn the_scrubber_finds_a_damaged_batch_and_a_copy_repairs_it() {
     const DAMAGED: i64 = 3;
-    let (mut files, _) = log_store(OnDisk::new(), OnDisk::close);
+    let (mut files, _) = log_store(OnDisk::new(), LARGE_BATCHES, OnDisk::close);
     flip_batch(&mut files, "db", DAMAGED);
     let dir = write_files(&files);
     let store = open(dir.path(), Expect::Intact).unwrap();

@@ -317,6 +317,40 @@ fn a_torn_or_failed_write_to_a_write_once_segment_loses_nothing_acknowledged() {
 }
 
 #[test]
+fn a_write_of_small_batches_in_place_loses_nothing_acknowledged_wherever_it_is_torn() {
+    const SMALL: usize = 9_000;
+
+    for torn_bytes in (0..SMALL as u64).step_by(512) {
+        let io = FaultyIo::new();
+        let options = StoreOptions { io: Arc::new(io.clone()), ..StoreOptions::small() };
+        let mut s = OnDisk::with(options).limited_by_bandwidth();
+        let (log, recorder) = open(&s, 0);
+        let logs = [log];
+        for _ in 0..3 {
+            append(&s, &logs, &[SMALL]);
+            s.ingest();
+        }
+        assert_eq!(s.store().stats().written_once_bytes, SMALL as u64);
+
+        append(&s, &logs, &[SMALL; 2]);
+        io.faults.fail_writes_after(0, torn_bytes);
+        logs[0].append(batch(5, 1, SMALL)).unwrap();
+        recorder.wait_failed();
+        drop(logs);
+        s.crash();
+
+        io.faults.clear();
+        s.reopen();
+        assert_has(&*open(&s, 0).0, &[SMALL; 5]);
+
+        append(&s, &[open(&s, 0).0], &[SMALL + 2]);
+        s.crash();
+        s.reopen();
+        assert_has(&*open(&s, 0).0, &[SMALL, SMALL, SMALL, SMALL, SMALL, SMALL + 2]);
+    }
+}
+
+#[test]
 fn an_oversized_batch_uses_the_segment_that_was_reserved_for_it() {
     let s = OnDisk::with(StoreOptions { write_once_bytes: 4 << 20, ..StoreOptions::small() });
     let (logs, sizes) = (logs(&s, 1), [LARGE, LARGE, LARGE, 300_000, 300_000, LARGE, 300_000]);
