@@ -9,14 +9,14 @@ use kafka_protocol::messages::FindCoordinatorRequest;
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, millrace_binary};
+use millrace_tests::harness::{Broker, Peer, Spec, millrace_binary};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
 use crate::aws::fixture::Aws;
 use crate::command::conventions::Cli;
 use crate::operations::readiness::roll;
 use crate::transactions;
-use crate::write_once::store_format;
+use crate::write_once::{SmallBatches, store_format};
 
 const TOPIC: &str = "upgrade";
 const PARTITIONS: i32 = 4;
@@ -25,6 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 const FEATURE: &str = "millrace.version";
 const TRANSACTIONS: i16 = 6;
 const WRITE_ONCE: i16 = 9;
+const STORE_FORMAT_3: i16 = 12;
 const INVALID_UPDATE_VERSION: i16 = 95;
 
 fn previous() -> anyhow::Result<PathBuf> {
@@ -217,6 +218,26 @@ mod full {
             before.now(FEATURE)
         );
         Ok(())
+    }
+
+    /// In store format 3 they stay in place, which no earlier release did.
+    #[test]
+    fn small_batches_on_a_slow_disk_survive_a_rollback() -> anyhow::Result<()> {
+        let current = Spec::new(Peer::Millrace)?;
+        let earlier = Spec { binary: Some(previous()?), ..current.clone() };
+
+        let broker = Broker::start(&earlier)?;
+        let level = Conn::open(broker.port())?.levels()?.now(FEATURE);
+        broker.stop()?;
+
+        let written = SmallBatches::produce(&current)?;
+        if level >= STORE_FORMAT_3 {
+            written.wait_until_in_place()?;
+        }
+        written.broker.kill9()?;
+
+        SmallBatches::expect(&earlier)?;
+        SmallBatches::expect(&current)
     }
 
     /// Release 0.1.0 did not authorize requests on a plaintext controller listener.

@@ -126,55 +126,83 @@ fn a_slow_disk_changes_its_segments_with_the_load_and_keeps_every_record() -> Re
     broker.stop().map(drop)
 }
 
-/// The producer has batches for many partitions in each request, so the groups are large.
 #[test]
 fn a_slow_disk_leaves_the_small_batches_of_a_java_producer_in_place() -> Result<()> {
+    let spec = Spec::new(Peer::Millrace)?;
+    let written = SmallBatches::produce(&spec)?;
+    written.wait_until_in_place()?;
+    written.broker.kill9()?;
+
+    SmallBatches::expect(&spec)
+}
+
+/// A broker with a slow disk, to which a Java producer has sent small batches.
+pub struct SmallBatches {
+    pub broker: Broker,
+    http_port: u16,
+}
+
+impl SmallBatches {
     const RECORDS: usize = 64_000;
     const PARTITIONS: i32 = 100;
-    let port = free_port()?;
-    let spec = Spec::new(Peer::Millrace)?.set("memory.limit", "67108864");
-    let spec = spec.set("http.listeners", &format!("127.0.0.1:{port}")).set("metrics.level", "PER_BROKER");
 
-    let mut slow = spec.clone();
-    slow.env.extend(slow_syncs(Duration::from_millis(50))?);
-    let broker = Broker::start(&slow)?;
-    Conn::open(spec.port)?.create_and_wait(TOPIC, PARTITIONS, &[])?;
-
-    let values: Vec<String> = (0..1_000).map(|number| format!("{number:04}").repeat(250)).collect();
-    let payloads = spec.dir.path().join("payloads");
-    std::fs::write(&payloads, values.join("\n"))?;
-
-    let args = format!(
-        "--bootstrap-server {} --topic {TOPIC} --num-records {RECORDS} --throughput -1 --payload-file {} \
-         --command-property batch.size=8000 linger.ms=200",
-        broker.addr(),
-        payloads.display()
-    );
-    kafka_tool(&[], "org.apache.kafka.tools.ProducerPerformance", &args.split(' ').collect::<Vec<_>>())?;
-
-    proc::wait_for("a segment that became a data file", TIMEOUT, || Ok((written_once(port)? > 0).then_some(())))?;
-    broker.kill9()?;
-    let broker = Broker::start(&spec)?;
-
-    let mut config = ClientConfig::new();
-    config.set("bootstrap.servers", broker.addr()).set("group.id", "unused").set("check.crcs", "true");
-    let consumer: BaseConsumer = config.create()?;
-    let mut all = TopicPartitionList::new();
-    (0..PARTITIONS).try_for_each(|partition| all.add_partition_offset(TOPIC, partition, Offset::Beginning))?;
-    consumer.assign(&all)?;
-
-    let values: HashSet<&[u8]> = values.iter().map(String::as_bytes).collect();
-    let mut next_offsets = [0; PARTITIONS as usize];
-    for _ in 0..RECORDS {
-        let record = consumer.poll(TIMEOUT).context("a record is missing")??;
-        let next = &mut next_offsets[record.partition() as usize];
-        assert_eq!(record.offset(), *next);
-        assert!(record.payload().is_some_and(|value| values.contains(value)), "record {next} differs");
-        *next += 1;
+    fn values() -> Vec<String> {
+        (0..1_000).map(|number| format!("{number:04}").repeat(250)).collect()
     }
 
-    drop(consumer);
-    broker.stop().map(drop)
+    /// The producer has batches for many partitions in each request, so the groups are large.
+    pub fn produce(spec: &Spec) -> Result<SmallBatches> {
+        let http_port = free_port()?;
+        let slow = spec.clone().set("memory.limit", "67108864").set("metrics.level", "PER_BROKER");
+        let mut slow = slow.set("http.listeners", &format!("127.0.0.1:{http_port}"));
+        slow.env.extend(slow_syncs(Duration::from_millis(50))?);
+        let broker = Broker::start(&slow)?;
+        Conn::open(spec.port)?.create_and_wait(TOPIC, Self::PARTITIONS, &[])?;
+
+        let payloads = spec.dir.path().join("payloads");
+        std::fs::write(&payloads, Self::values().join("\n"))?;
+
+        let args = format!(
+            "--bootstrap-server {} --topic {TOPIC} --num-records {} --throughput -1 --payload-file {} \
+             --command-property batch.size=8000 linger.ms=200",
+            broker.addr(),
+            Self::RECORDS,
+            payloads.display()
+        );
+        kafka_tool(&[], "org.apache.kafka.tools.ProducerPerformance", &args.split(' ').collect::<Vec<_>>())?;
+        Ok(SmallBatches { broker, http_port })
+    }
+
+    pub fn wait_until_in_place(&self) -> Result<()> {
+        let is_in_place = || Ok((written_once(self.http_port)? > 0).then_some(()));
+        proc::wait_for("a segment that became a data file", TIMEOUT, is_in_place)
+    }
+
+    /// Starts the broker, and consumes every record.
+    pub fn expect(spec: &Spec) -> Result<()> {
+        let broker = Broker::start(spec)?;
+
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", broker.addr()).set("group.id", "unused").set("check.crcs", "true");
+        let consumer: BaseConsumer = config.create()?;
+        let mut all = TopicPartitionList::new();
+        (0..Self::PARTITIONS)
+            .try_for_each(|partition| all.add_partition_offset(TOPIC, partition, Offset::Beginning))?;
+        consumer.assign(&all)?;
+
+        let values: HashSet<Vec<u8>> = Self::values().into_iter().map(String::into_bytes).collect();
+        let mut next_offsets = [0; Self::PARTITIONS as usize];
+        for _ in 0..Self::RECORDS {
+            let record = consumer.poll(TIMEOUT).context("a record is missing")??;
+            let next = &mut next_offsets[record.partition() as usize];
+            assert_eq!(record.offset(), *next);
+            assert!(record.payload().is_some_and(|value| values.contains(value)), "record {next} differs");
+            *next += 1;
+        }
+
+        drop(consumer);
+        broker.stop().map(drop)
+    }
 }
 
 fn written_once(http_port: u16) -> Result<u64> {
