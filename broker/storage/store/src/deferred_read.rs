@@ -10,8 +10,11 @@ use millrace_kv::{StoreError, corrupt};
 
 use crate::api::{BatchMeta, DeferredBatches, Plog, ReadChunk, ReadSpec};
 use crate::db::engine::Engine;
-use crate::db::read::{self, STEP_BYTES};
+use crate::db::read;
 use crate::rows::{ExtentRow, Place};
+
+/// A larger step leaves the CPU cache before it is sent. Smaller ones cost more, because each write wakes the reader.
+const STEP_BYTES: u64 = 1 << 20;
 
 struct Step {
     log: Arc<dyn Plog>,

@@ -11,8 +11,8 @@ use millrace_store::*;
 
 use crate::common::*;
 
-const LOG_BYTES: usize = 3 << 20;
-const READ: ReadSpec = ReadSpec { from: 1, until: i64::MAX, max_bytes: 2 << 20, at_least_one: true, copy: false };
+const LOG_BYTES: usize = 5 << 20;
+const READ: ReadSpec = ReadSpec { from: 1, until: i64::MAX, max_bytes: 3 << 20, at_least_one: true, copy: false };
 
 /// Two logs whose batches alternate in files that are open and cached.
 fn store(size: usize) -> (OnDisk, [Arc<dyn Plog>; 2]) {
@@ -55,11 +55,11 @@ fn data_files(s: &OnDisk) -> impl Iterator<Item = PathBuf> {
 
 #[test]
 fn the_steps_have_the_batches_of_a_whole_read_whether_or_not_they_stay_cached() {
-    for size in [1_000, 20_000, 300_000] {
+    for size in [1_000, 20_000, 300_000, 1_100_000] {
         let (s, logs) = store(size);
         let expected = logs[0].read(READ).unwrap().batches;
         let selected = steps(&*logs[0]).unwrap();
-        assert!(selected.iter().all(|step| step.bytes() <= size.max(256 << 10)));
+        assert!(selected.iter().all(|step| step.bytes() <= size.max(1 << 20)));
         let memory: usize = selected.iter().map(|step| step.memory()).sum();
         assert!((expected.len() * size_of::<BatchMeta>()..READ.max_bytes / 8).contains(&memory), "{memory}");
         assert!(read_all(&selected).unwrap() == expected, "{size} bytes each");

@@ -18,15 +18,15 @@ use crate::rows::ExtentRow;
 /// A read that misses the page cache also starts to load this many times its bytes, for the reads that follow.
 const PREFETCH_FACTOR: usize = 2;
 const MAX_PREFETCH_BYTES: usize = 8 << 20;
-/// A deferred read takes steps of this size, so that its bytes are still in the CPU cache when they are sent.
-pub(crate) const STEP_BYTES: u64 = 256 << 10;
+/// A read of up to this many bytes is never deferred.
+const MAX_IMMEDIATE_BYTES: u64 = 256 << 10;
 
 /// How a read uses the page cache.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caching {
     /// Never waits for the disk.
     CachedOnly,
-    /// The same, but a read of more than one step that reaches its byte limit only selects its batches.
+    /// The same, but a large read that reaches its byte limit only selects its batches.
     CachedOrDeferred,
     /// Loads what is missing, and reads ahead.
     Load,
@@ -113,7 +113,7 @@ pub(crate) fn read(
     let (rows, is_full) = selection.extents(engine, tier, budget)?;
 
     let may_defer = caching == Caching::CachedOrDeferred && is_full && chunk.batches.is_empty();
-    if may_defer && rows.iter().map(ExtentRow::bytes).sum::<u64>() > STEP_BYTES {
+    if may_defer && rows.iter().map(ExtentRow::bytes).sum::<u64>() > MAX_IMMEDIATE_BYTES {
         return if seem_cached(engine, &rows) { Ok(Stored::Deferred(rows)) } else { Err(cache_miss(engine)) };
     }
 
