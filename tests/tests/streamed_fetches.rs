@@ -20,8 +20,6 @@ const PARTITIONS: i32 = 2;
 /// Per partition. Together they fill four segments, so that the first ones are data files.
 const RECORDS: u64 = 800;
 const VALUE_BYTES: usize = 25_000;
-/// More than a step, and less than the part of a response that the socket does not take.
-const STREAMED_MEMORY: u64 = 3 << 19;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// What a storage error becomes in [`FETCH_VERSION`].
 const NOT_LEADER: i16 = 6;
@@ -149,7 +147,7 @@ fn a_stalled_consumer_gets_its_responses_in_order_after_the_page_cache_has_lost_
     stalled.send(key::FETCH, FETCH_VERSION, &fetch_body(&part(0, 0), 0, 1))?;
     stalled.send(key::FETCH, FETCH_VERSION, &fetch_body(&part(1, 7), 0, 1))?;
     stalled.stream().peek(&mut [0])?;
-    assert!(response_memory(port)? < STREAMED_MEMORY, "unread steps count as memory");
+    assert!(response_memory(port)? < 1 << 20, "unread steps count as memory");
 
     for file in data_files(&broker)?.iter().flat_map(File::open) {
         rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
@@ -176,7 +174,7 @@ fn a_client_with_a_request_quota_gets_a_response_that_is_already_read() -> Resul
     let mut stalled = Conn::open(broker.port())?;
     stalled.send(key::FETCH, FETCH_VERSION, &fetch_body(&part(0, 0), 0, 1))?;
     stalled.stream().peek(&mut [0])?;
-    assert!(response_memory(port)? > STREAMED_MEMORY, "the quota would not count a later read");
+    assert!(response_memory(port)? > 3 << 19, "the quota would not count a later read");
 
     drop(stalled);
     broker.stop().map(drop)

@@ -145,6 +145,7 @@ pub struct SmallBatches {
 impl SmallBatches {
     const RECORDS: usize = 64_000;
     const PARTITIONS: i32 = 100;
+    const MEMORY_LIMIT: &str = "67108864";
 
     fn values() -> Vec<String> {
         (0..1_000).map(|number| format!("{number:04}").repeat(250)).collect()
@@ -153,7 +154,7 @@ impl SmallBatches {
     /// The producer has batches for many partitions in each request, so the groups are large.
     pub fn produce(spec: &Spec) -> Result<SmallBatches> {
         let http_port = free_port()?;
-        let slow = spec.clone().set("memory.limit", "67108864").set("metrics.level", "PER_BROKER");
+        let slow = spec.clone().set("memory.limit", Self::MEMORY_LIMIT).set("metrics.level", "PER_BROKER");
         let mut slow = slow.set("http.listeners", &format!("127.0.0.1:{http_port}"));
         slow.env.extend(slow_syncs(Duration::from_millis(50))?);
         let broker = Broker::start(&slow)?;
@@ -180,7 +181,7 @@ impl SmallBatches {
 
     /// Starts the broker, and consumes every record.
     pub fn expect(spec: &Spec) -> Result<()> {
-        let broker = Broker::start(spec)?;
+        let broker = Broker::start(&spec.clone().set("memory.limit", Self::MEMORY_LIMIT))?;
 
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", broker.addr()).set("group.id", "unused").set("check.crcs", "true");
