@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 
-use super::certificate::{Certificate, PASSWORD};
+use super::certificate::Certificate;
 use super::endpoint::Endpoint;
 use super::load::PARTITIONS;
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
@@ -36,16 +36,13 @@ impl Secured {
         let (open, controller) = (spec.addr(), format!("127.0.0.1:{}", spec.controller_port));
         let secure = format!("SSL://127.0.0.1:{tls},SASL_SSL://127.0.0.1:{logins}");
         let map = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
-        let spec = spec
+        let spec = certificate
+            .configure(spec)
             .initial_user(&format!("{MECHANISM}=[name={},password={}]", USER.0, USER.1))
             .set("listeners", &format!("PLAINTEXT://{open},{secure},CONTROLLER://{controller}"))
             .set("listener.security.protocol.map", map)
             .set("controller.listener.names", "CONTROLLER")
             .set("controller.quorum.voters", &format!("0@{controller}"))
-            .set("ssl.keystore.type", "PKCS12")
-            .set("ssl.keystore.location", &certificate.keystore.display().to_string())
-            .set("ssl.keystore.password", PASSWORD)
-            .set("ssl.enabled.protocols", "TLSv1.3")
             .set("sasl.enabled.mechanisms", MECHANISM)
             .set("listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config", &format!("{SCRAM} required;"));
         Ok(Secured { spec, tls: tls.into(), logins: logins.into(), certificate })

@@ -10,15 +10,15 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore, version};
 
-use crate::harness::require;
+use crate::harness::{Spec, require};
 
-pub const PASSWORD: &str = "bench-secret";
+const PASSWORD: &str = "bench-secret";
 
 /// A 2048-bit RSA certificate for `localhost`, as Kafka guides create it.
 pub struct Certificate {
     /// PKCS#12, with the key.
-    pub keystore: PathBuf,
-    pem: PathBuf,
+    keystore: PathBuf,
+    pub pem: PathBuf,
 }
 
 impl Certificate {
@@ -32,6 +32,16 @@ impl Certificate {
         let password = format!("pass:{PASSWORD}");
         openssl(&["pkcs12", "-export", "-in", &pem, "-inkey", &key, "-out", &keystore, "-passout", &password])?;
         Ok(Certificate { keystore: keystore.into(), pem: pem.into() })
+    }
+
+    /// Makes a broker present this certificate, and trust it.
+    pub fn configure(&self, spec: Spec) -> Spec {
+        spec.set("ssl.keystore.type", "PKCS12")
+            .set("ssl.keystore.location", &self.keystore.display().to_string())
+            .set("ssl.keystore.password", PASSWORD)
+            .set("ssl.truststore.type", "PEM")
+            .set("ssl.truststore.location", &self.pem.display().to_string())
+            .set("ssl.enabled.protocols", "TLSv1.3")
     }
 
     /// TLS 1.3 with the cipher suite that Millrace prefers, so that both brokers do the same work.

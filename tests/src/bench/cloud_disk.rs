@@ -1,4 +1,4 @@
-//! A block device with the latencies of a cloud volume: ext4 on a loop device, on a FUSE file that is held in memory.
+//! A block device with the latencies of a cloud volume: a loop device, on a FUSE file that is held in memory.
 //! Reads overlap, as they do on a real device. Needs root.
 
 use std::fs;
@@ -17,6 +17,25 @@ const READ_MICROS: u32 = 1_000;
 const SYNC_MICROS: u32 = 2_000;
 const MOUNT_TIMEOUT: Duration = Duration::from_secs(120);
 
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub enum FileSystem {
+    Ext4,
+    Xfs,
+}
+
+impl FileSystem {
+    fn mkfs(self) -> Command {
+        let (program, args) = match self {
+            FileSystem::Ext4 => ("mkfs.ext4", &["-m0", "-E", "lazy_itable_init=0,lazy_journal_init=0"][..]),
+            FileSystem::Xfs => ("mkfs.xfs", &[][..]),
+        };
+
+        let mut command = Command::new(program);
+        command.arg("-q").args(args);
+        command
+    }
+}
+
 /// Unmounted on drop.
 pub struct CloudDisk {
     dir: TempDir,
@@ -25,7 +44,7 @@ pub struct CloudDisk {
 
 impl CloudDisk {
     /// `mb_per_second` caps the sum of reads and writes.
-    pub fn mount(mb_per_second: Option<NonZeroU32>) -> Result<CloudDisk> {
+    pub fn mount(mb_per_second: Option<NonZeroU32>, file_system: FileSystem) -> Result<CloudDisk> {
         let dir = tempfile::Builder::new().prefix("millrace-cloud-disk-").tempdir()?;
         let program = compile(dir.path(), mb_per_second)?;
         let fuse = dir.path().join("fuse");
@@ -36,18 +55,18 @@ impl CloudDisk {
         proc::wait_for("the FUSE mount", MOUNT_TIMEOUT, || Ok(image.exists().then_some(())))?;
 
         let device = run(Command::new("losetup").args(["--find", "--show", "--direct-io=on"]).arg(&image))?;
-        let mounted = disk.mount_ext4(&device);
+        let mounted = disk.format_and_mount(&device, file_system);
         // A mounted device is detached when it is unmounted.
         run(Command::new("losetup").args(["--detach", &device]))?;
         mounted.map(|()| disk)
     }
 
     pub fn path(&self) -> PathBuf {
-        self.dir.path().join("ext4")
+        self.dir.path().join("data")
     }
 
-    fn mount_ext4(&self, device: &str) -> Result<()> {
-        run(Command::new("mkfs.ext4").args(["-q", "-m0", "-E", "lazy_itable_init=0,lazy_journal_init=0", device]))?;
+    fn format_and_mount(&self, device: &str, file_system: FileSystem) -> Result<()> {
+        run(file_system.mkfs().arg(device))?;
         fs::create_dir(self.path())?;
         run(Command::new("mount").arg(device).arg(self.path())).map(drop)
     }

@@ -2,24 +2,29 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
+use super::certificate::Certificate;
 use super::cluster::TOPIC;
 use super::report::CurvePoint;
 use super::scenarios::{Bench, Row};
 use super::workload::{Producers, Rate, Step, Workload};
 use super::{RECORD, Variant, disk_stalls, drop_caches};
 use crate::cluster::Cluster;
+use crate::harness::{Dir, Spec, free_port};
 
 /// Row names for the command line.
-pub const ROWS: [Row; 4] = [
+pub const ROWS: [Row; 5] = [
     ("end-to-end", Bench::rising_rates),
     ("end-to-end-16", |bench, variant| bench.one_rate(variant, 16)),
     ("end-to-end-10000", |bench, variant| bench.one_rate(variant, 10_000)),
+    ("end-to-end-tls", Bench::over_tls),
     ("end-to-end-backlog", Bench::backlog),
 ];
 
 const PARTITIONS: i32 = 100;
+/// Kafka refuses 10,000 in one request.
+const PARTITIONS_PER_REQUEST: i32 = 2_500;
 const PRODUCER: Producers<'static> = Producers { count: 1, value_bytes: RECORD, settings: &["linger.ms=1"] };
 
 /// In records per second.
@@ -33,10 +38,28 @@ const STEP: Duration = Duration::from_secs(20);
 const SUSTAINED_P99_MS: f64 = 1_000.0;
 const LOW_P99_MS: f64 = 50.0;
 
+/// The brokers replicate through it. Returns its address.
+fn add_tls_listener(spec: &mut Spec, certificate: &Certificate) -> Result<String> {
+    let address = format!("localhost:{}", free_port()?);
+    let listeners = format!("{},SSL://{address}", spec.setting("listeners").context("no listeners")?);
+
+    *spec = certificate
+        .configure(spec.clone())
+        .set("listeners", &listeners)
+        .set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT")
+        .set("inter.broker.listener.name", "SSL");
+    Ok(address)
+}
+
 impl Bench {
     fn start_workload(&self, variant: Variant, partitions: i32) -> Result<(Cluster, Workload)> {
         let mut cluster = Cluster::start(&self.plan(variant)?)?;
-        cluster.create_topic(TOPIC, partitions, 3, variant.topic_configs())?;
+        let mut created = partitions.min(PARTITIONS_PER_REQUEST);
+        cluster.create_topic(TOPIC, created, 3, variant.topic_configs())?;
+        while created < partitions {
+            created = partitions.min(created + PARTITIONS_PER_REQUEST);
+            cluster.grow_topic(TOPIC, created)?;
+        }
 
         let workload = Workload::start(&cluster, TOPIC, PRODUCER)?;
         Ok((cluster, workload))
@@ -46,11 +69,11 @@ impl Bench {
         workload.produce(Rate::PerSecond(MODERATE_RATE), self.options.time(WARM_UP)).map(drop)
     }
 
-    fn measure_step(&mut self, variant: Variant, workload: &mut Workload, partitions: i32, rate: u32) -> Result<Step> {
+    fn measure_step(&mut self, variant: Variant, workload: &mut Workload, load: &str, rate: u32) -> Result<Step> {
         let produce = || workload.produce(Rate::PerSecond(rate), self.options.time(STEP));
         let ((step, used), stall_ms) = disk_stalls::during(produce)?;
 
-        let row = format!("{partitions} partitions, {rate} records/s");
+        let row = format!("{load}, {rate} records/s");
         self.flag_noise(&row, variant, &used);
         self.add(&format!("{row}, end-to-end p50 ms"), variant, step.end_to_end_ms.p50);
         self.add(&format!("{row}, end-to-end p99 ms"), variant, step.end_to_end_ms.p99);
@@ -67,7 +90,7 @@ impl Bench {
 
         let mut highest = 0;
         for rate in RATES {
-            let step = self.measure_step(variant, &mut workload, PARTITIONS, rate)?;
+            let step = self.measure_step(variant, &mut workload, &format!("{PARTITIONS} partitions"), rate)?;
             if step.end_to_end_ms.p99 > SUSTAINED_P99_MS {
                 break;
             }
@@ -87,7 +110,30 @@ impl Bench {
         workload.start_consumer()?;
         self.warm_up(&mut workload)?;
 
-        self.measure_step(variant, &mut workload, partitions, MODERATE_RATE).map(drop)
+        self.measure_step(variant, &mut workload, &format!("{partitions} partitions"), MODERATE_RATE).map(drop)
+    }
+
+    /// The clients and the followers use TLS.
+    fn over_tls(&mut self, variant: Variant) -> Result<()> {
+        let dir = Dir::temp()?;
+        let certificate = Certificate::new(dir.path())?;
+
+        let mut cluster = self.plan(variant)?.prepare()?;
+        let mut servers = Vec::new();
+        for id in cluster.ids() {
+            servers.push(add_tls_listener(cluster.spec_mut(id)?, &certificate)?);
+        }
+        cluster.start_all()?;
+        cluster.create_topic(TOPIC, PARTITIONS, 3, variant.topic_configs())?;
+
+        let truststore = format!("ssl.truststore.location={}", certificate.pem.display());
+        let settings = [PRODUCER.settings, &["security.protocol=SSL", "ssl.truststore.type=PEM", &truststore]].concat();
+        let producer = Producers { settings: &settings, ..PRODUCER };
+        let mut workload = Workload::through(&servers.join(","), &cluster, TOPIC, producer)?;
+        workload.start_consumer()?;
+        self.warm_up(&mut workload)?;
+
+        self.measure_step(variant, &mut workload, &format!("{PARTITIONS} partitions, TLS"), MODERATE_RATE).map(drop)
     }
 
     /// A consumer catches up from the disk while the producer continues. Needs root.

@@ -33,6 +33,7 @@ pub mod scenarios;
 pub mod share_groups;
 pub mod shared_files;
 pub mod stream_consumers;
+pub mod sustained;
 pub mod tiering;
 pub mod tools;
 pub mod transactions;

@@ -15,7 +15,7 @@ use crate::harness::{benchmark_java, repo_root};
 pub struct Producers<'a> {
     pub count: usize,
     pub value_bytes: usize,
-    /// Each as `key=value`.
+    /// Each as `key=value`. The consumer gets them too.
     pub settings: &'a [&'a str],
 }
 
@@ -54,9 +54,14 @@ pub struct Workload {
 
 impl Workload {
     pub fn start(cluster: &Cluster, topic: &str, producers: Producers<'_>) -> Result<Workload> {
+        Workload::through(&cluster.bootstrap(), cluster, topic, producers)
+    }
+
+    /// `servers` are the addresses of another listener.
+    pub fn through(servers: &str, cluster: &Cluster, topic: &str, producers: Producers<'_>) -> Result<Workload> {
         let mut java = benchmark_java()?;
         java.arg(repo_root().join("tests/src/bench/java/Workload.java"));
-        java.args([&cluster.bootstrap(), topic, &producers.count.to_string(), &producers.value_bytes.to_string()]);
+        java.args([servers, topic, &producers.count.to_string(), &producers.value_bytes.to_string()]);
         java.args(producers.settings);
 
         let mut jvm = java.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().context("start java")?;

@@ -6,14 +6,14 @@ use std::process::Command;
 
 use anyhow::Context;
 use clap::Parser;
-use millrace_tests::bench::cloud_disk::CloudDisk;
+use millrace_tests::bench::cloud_disk::{CloudDisk, FileSystem};
 use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, latency_plot, plot};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, end_to_end, firehose,
     growth, idle_partitions, keyed, kinesis, link, manager, operations, registry, round_trips, scenarios, share_groups,
-    shared_files, stream_consumers, tiering, transactions, video,
+    shared_files, stream_consumers, sustained, tiering, transactions, video,
 };
 
 /// Set for the process that already has its data on the cloud disk.
@@ -43,6 +43,9 @@ struct Args {
     /// Caps the bandwidth of that device. A gp3 volume has 125.
     #[arg(long, requires = "cloud_disk")]
     disk_mb_per_second: Option<NonZeroU32>,
+    /// The file system on that device. XFS needs xfsprogs.
+    #[arg(long, value_enum, default_value_t = FileSystem::Ext4, requires = "cloud_disk")]
+    file_system: FileSystem,
     /// Also writes the results to this file.
     #[arg(long)]
     json: Option<PathBuf>,
@@ -62,6 +65,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .iter()
         .chain(&end_to_end::ROWS)
         .chain(&keyed::ROWS)
+        .chain(&sustained::ROWS)
         .chain(&shared_files::ROWS)
         .chain(&authentication::ROWS)
         .chain(&acls_and_quotas::ROWS)
@@ -112,7 +116,7 @@ fn main() -> anyhow::Result<()> {
     anyhow::ensure!(has_curve || args.latency_plot.is_none(), "--latency-plot draws end-to-end; add it to --rows");
 
     if args.cloud_disk && std::env::var_os(ON_CLOUD_DISK).is_none() {
-        return run_on_cloud_disk(args.disk_mb_per_second);
+        return run_on_cloud_disk(args.disk_mb_per_second, args.file_system);
     }
 
     let Args { brokers: variants, repeats, scale, pinned, .. } = args;
@@ -133,8 +137,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 /// Runs this program again, with its data on that disk.
-fn run_on_cloud_disk(mb_per_second: Option<NonZeroU32>) -> anyhow::Result<()> {
-    let disk = CloudDisk::mount(mb_per_second)?;
+fn run_on_cloud_disk(mb_per_second: Option<NonZeroU32>, file_system: FileSystem) -> anyhow::Result<()> {
+    let disk = CloudDisk::mount(mb_per_second, file_system)?;
     let mut bench = Command::new(std::env::current_exe()?);
     bench.args(std::env::args_os().skip(1)).env(ON_CLOUD_DISK, "1").env("MILLRACE_TEST_DIR", disk.path());
 

@@ -2,14 +2,15 @@
 
 use anyhow::Context;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
 };
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, DescribeQuorumRequest, ElectLeadersRequest,
-    ListPartitionReassignmentsRequest, MetadataRequest, TopicName,
+    AlterPartitionReassignmentsRequest, BrokerId, CreatePartitionsRequest, CreateTopicsRequest, DescribeQuorumRequest,
+    ElectLeadersRequest, ListPartitionReassignmentsRequest, MetadataRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -198,6 +199,21 @@ impl Cluster {
             })?;
         }
         Ok(())
+    }
+
+    /// Adds partitions up to `count`, and waits until each has a leader and all its replicas in sync.
+    pub fn grow_topic(&mut self, topic: &str, count: i32) -> anyhow::Result<()> {
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+        let wanted = CreatePartitionsTopic::default().with_name(name(topic)).with_count(count).with_assignments(None);
+        let request = CreatePartitionsRequest::default().with_topics(vec![wanted]).with_timeout_ms(TIMEOUT_MS);
+
+        let response = self.connect_long_timeout(self.brokers()[0])?.request(2, &request)?;
+        let error = response.results.first().context("no topic in the response")?.error_code;
+        anyhow::ensure!(error == 0, "add partitions to {topic}: error {error}");
+
+        let is_listed = |cluster: &mut Cluster| Ok((cluster.leaders(topic)?.len() == count as usize).then_some(()));
+        self.wait("the new partitions", TIMEOUT, is_listed)?;
+        self.wait_in_sync(topic, TIMEOUT)
     }
 
     /// The partitions of a topic in order.

@@ -68,11 +68,16 @@ impl Cluster {
     /// Starts all nodes and waits until every broker's metadata lists all brokers.
     pub fn start(plan: &Plan) -> anyhow::Result<Cluster> {
         let mut cluster = plan.prepare()?;
-        for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
-            cluster.spawn(id)?;
-        }
-        cluster.wait_formed(FORM_TIMEOUT)?;
+        cluster.start_all()?;
         Ok(cluster)
+    }
+
+    /// As [`Cluster::start`], after [`Plan::prepare`].
+    pub fn start_all(&mut self) -> anyhow::Result<()> {
+        for id in self.ids() {
+            self.spawn(id)?;
+        }
+        self.wait_formed(FORM_TIMEOUT)
     }
 
     pub fn peer(&self) -> Peer {

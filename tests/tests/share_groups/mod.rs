@@ -8,15 +8,11 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::share_acknowledge_request::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
 };
-use kafka_protocol::messages::{
-    AlterClientQuotasRequest, CreatePartitionsRequest, DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest,
-    TopicName,
-};
+use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest};
 use millrace_tests::cluster::share_consumer::{ACCEPT, Range, ShareConsumer};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, kafka_tool, repo_root};
@@ -248,9 +244,7 @@ fn a_partition_that_is_added_later_is_read_from_its_start() -> Result<()> {
     produce(&mut cluster, 0, 0..10)?;
     consumer(&cluster, "a")?;
 
-    let topic = CreatePartitionsTopic::default().with_name(TopicName("t".into())).with_count(2).with_assignments(None);
-    let response = cluster.connect(1)?.request(3, &CreatePartitionsRequest::default().with_topics(vec![topic]))?;
-    assert_eq!(response.results[0].error_code, 0);
+    cluster.grow_topic("t", 2)?;
     produce(&mut cluster, 1, 0..10)?;
 
     let acquired = cluster.wait("records of the new partition", TIMEOUT, |cluster| {

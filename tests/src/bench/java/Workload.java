@@ -24,7 +24,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * Produces keyed records and consumes them. The clients stay connected between commands, so that the JVM is warm.
  *
- * <p>Arguments: bootstrap servers, topic, number of producers, bytes of a value, and producer settings as key=value.
+ * <p>Arguments: bootstrap servers, topic, number of producers, bytes of a value, and client settings as key=value.
  * Standard input has one command per line:
  *
  * <ul>
@@ -38,7 +38,7 @@ public final class Workload {
     private static final int VALUES = 1_000;
     private static final Duration DRAIN_TIMEOUT = Duration.ofMinutes(3);
 
-    private final String servers;
+    private final Map<String, Object> settings = new HashMap<>();
     private final String topic;
     private final List<KafkaProducer<byte[], byte[]>> producers = new ArrayList<>();
     private final byte[][] keys = new byte[KEYS][];
@@ -87,10 +87,9 @@ public final class Workload {
     }
 
     private Workload(String[] args) {
-        servers = args[0];
         topic = args[1];
 
-        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", servers));
+        settings.put("bootstrap.servers", args[0]);
         for (String setting : List.of(args).subList(4, args.length)) {
             String[] pair = setting.split("=", 2);
             settings.put(pair[0], pair[1]);
@@ -139,8 +138,7 @@ public final class Workload {
     }
 
     private void consume() {
-        Map<String, Object> settings =
-                Map.of("bootstrap.servers", servers, "group.id", "workload", "auto.offset.reset", "earliest");
+        settings.putAll(Map.of("group.id", "workload", "auto.offset.reset", "earliest"));
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(topic));
             while (true) {

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use kafka_protocol::messages::{
-    CreatePartitionsRequest, DeleteRecordsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, TopicName,
+    DeleteRecordsRequest, DescribeConfigsRequest, IncrementalAlterConfigsRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::cluster::Cluster;
@@ -34,16 +33,6 @@ pub fn delete_records(cluster: &Cluster, topic: &str, partition: i32, before: i6
 
     let response = cluster.connect_long_timeout(1)?.request(2, &request)?;
     ensure!(response.topics[0].partitions[0].error_code == 0, "{response:?}");
-    Ok(())
-}
-
-pub fn grow_topic(cluster: &Cluster, topic: &str, count: i32) -> Result<()> {
-    let topic = CreatePartitionsTopic::default().with_name(TopicName(text(topic))).with_count(count);
-    let request =
-        CreatePartitionsRequest::default().with_topics(vec![topic.with_assignments(None)]).with_timeout_ms(TIMEOUT_MS);
-
-    let response = cluster.connect_long_timeout(1)?.request(2, &request)?;
-    ensure!(response.results[0].error_code == 0, "{response:?}");
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use millrace_tests::harness::Dir;
 
-use super::admin::{alter_setting, grow_topic, settings};
+use super::admin::{alter_setting, settings};
 use crate::link_kafka::TIMEOUT;
 use crate::link_kafka::clusters::{Clusters, Release, copy_dir};
 use crate::link_kafka::link::{command, printed};
@@ -40,10 +40,7 @@ fn topics_partitions_and_settings_follow(release: Release) -> Result<()> {
     // Kafka stamps and recompresses the records of the new topic. The copy must keep those times.
     let stamped = [("message.timestamp.type", "LogAppendTime"), ("compression.type", "zstd")];
     clusters.kafka.create_topic("stamped", 2, 1, &stamped)?;
-    grow_topic(&clusters.kafka, "orders", 3)?;
-    clusters
-        .kafka
-        .wait("the new partitions", TIMEOUT, |kafka| Ok((kafka.leaders("orders")?.len() == 3).then_some(())))?;
+    clusters.kafka.grow_topic("orders", 3)?;
     let writer = Writer::idempotent(&clusters.kafka)?;
     writer.write("stamped", 1, 0..20)?;
     writer.write("orders", 2, 10..30)?;
