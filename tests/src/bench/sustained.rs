@@ -5,6 +5,7 @@ use anyhow::{Result, ensure};
 use super::load::PARTITIONS;
 use super::scenarios::{Bench, Row, TOPIC};
 use super::{Meter, Variant};
+use crate::cluster::tiering::EARLIEST;
 use crate::harness::Broker;
 use crate::raw::Conn;
 
@@ -15,8 +16,6 @@ const BATCH: usize = 128 << 10;
 /// More than Linux keeps dirty by default, which is a fifth of the memory.
 const BEFORE_GB: f64 = 5.0;
 const MEASURED_GB: f64 = 3.0;
-/// The timestamp that asks for the log start offset.
-const EARLIEST: i64 = -2;
 
 impl Bench {
     fn sustained(&mut self, variant: Variant) -> Result<()> {
