@@ -25,6 +25,8 @@ pub const ROWS: [Row; 5] = [
 const PARTITIONS: i32 = 100;
 /// Kafka refuses 10,000 in one request.
 const PARTITIONS_PER_REQUEST: i32 = 2_500;
+/// Kafka's heap grows with its replicas.
+const HEAP_MIB_OF_MANY_PARTITIONS: u32 = 2048;
 const PRODUCER: Producers<'static> = Producers { count: 1, value_bytes: RECORD, settings: &["linger.ms=1"] };
 
 /// In records per second.
@@ -53,7 +55,12 @@ fn add_tls_listener(spec: &mut Spec, certificate: &Certificate) -> Result<String
 
 impl Bench {
     fn start_workload(&self, variant: Variant, partitions: i32) -> Result<(Cluster, Workload)> {
-        let mut cluster = Cluster::start(&self.plan(variant)?)?;
+        let mut plan = self.plan(variant)?;
+        if partitions > PARTITIONS_PER_REQUEST {
+            plan = plan.heap_mib(HEAP_MIB_OF_MANY_PARTITIONS);
+        }
+
+        let mut cluster = Cluster::start(&plan)?;
         let mut created = partitions.min(PARTITIONS_PER_REQUEST);
         cluster.create_topic(TOPIC, created, 3, variant.topic_configs())?;
         while created < partitions {

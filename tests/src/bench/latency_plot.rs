@@ -6,13 +6,13 @@ use super::Variant;
 use super::report::{CurvePoint, median};
 use super::workload::Percentiles;
 
-const WIDTH: f64 = 720.0;
+const WIDTH: f64 = 760.0;
 const HEIGHT: f64 = 400.0;
 const RATE_TICKS: [u32; 6] = [100, 500, 2_000, 8_000, 16_000, 48_000];
 const LATENCY_TICKS_MS: [u32; 7] = [1, 3, 10, 30, 100, 300, 1_000];
 const COLOURS: [&str; Variant::ALL.len()] = ["#2a7ab0", "#d9822b", "#8a4fa8", "#3a9a5c", "#777777"];
 
-const X: Axis = Axis { values: [100.0, 48_000.0], pixels: [60.0, WIDTH - 120.0] };
+const X: Axis = Axis { values: [100.0, 48_000.0], pixels: [60.0, WIDTH - 160.0] };
 const Y: Axis = Axis { values: [1.0, 1_000.0], pixels: [HEIGHT - 50.0, 45.0] };
 
 struct Axis {
@@ -28,15 +28,49 @@ impl Axis {
     }
 }
 
+struct Curve {
+    label: String,
+    /// Records per second, and milliseconds.
+    points: Vec<(u32, f64)>,
+    colour: &'static str,
+    dashes: &'static str,
+}
+
+impl Curve {
+    fn draw(&self, legend_row: u32) -> Vec<String> {
+        let Curve { label, points, colour, dashes } = self;
+        let stroke = format!(r#"fill="none" stroke="{colour}" stroke-width="2" stroke-dasharray="{dashes}""#);
+
+        let left = X.pixels[1] + 16.0;
+        let height = Y.pixels[1] + 20.0 * f64::from(legend_row);
+        let pixels: Vec<(f64, f64)> = points.iter().map(|(rate, ms)| (X.pixel(*rate), Y.pixel(*ms))).collect();
+        let path: Vec<String> = pixels.iter().map(|(x, y)| format!("{x},{y}")).collect();
+
+        let mut lines = vec![
+            format!(r#"<path d="M{left} {height}h26" {stroke}/>"#),
+            format!(r#"<text x="{}" y="{}" fill="{colour}">{label}</text>"#, left + 32.0, height + 4.0),
+            format!(r#"<polyline points="{}" {stroke}/>"#, path.join(" ")),
+        ];
+        lines.extend(pixels.iter().map(|(x, y)| format!(r#"<circle cx="{x}" cy="{y}" r="3" fill="{colour}"/>"#)));
+        lines
+    }
+}
+
 /// A broker's lines show medians. They end at the last rate that it sustained in most of the `repeats`.
 pub fn svg(points: &[CurvePoint], repeats: usize) -> String {
-    let mut lines = frame();
+    let mut curves = Vec::new();
     for (variant, colour) in Variant::ALL.into_iter().zip(COLOURS) {
-        let p50 = medians(points, variant, repeats, |latency| latency.p50);
         let p99 = medians(points, variant, repeats, |latency| latency.p99);
+        let p50 = medians(points, variant, repeats, |latency| latency.p50);
 
-        lines.extend(curve(&format!("{} p50", variant.name()), &p50, colour, "none"));
-        lines.extend(curve(&format!("{} p99", variant.name()), &p99, colour, "6 4"));
+        curves.push(Curve { label: format!("{} p99", variant.name()), points: p99, colour, dashes: "6 4" });
+        curves.push(Curve { label: format!("{} p50", variant.name()), points: p50, colour, dashes: "none" });
+    }
+    curves.retain(|curve| !curve.points.is_empty());
+
+    let mut lines = frame();
+    for (row, curve) in (0..).zip(&curves) {
+        lines.extend(curve.draw(row));
     }
     lines.join("\n") + "\n</svg>\n"
 }
@@ -73,20 +107,6 @@ fn frame() -> Vec<String> {
         lines.push(format!(r##"<path d="M{left} {y}H{right}" stroke="#dddddd"/>"##));
         lines.push(format!(r#"<text x="{}" y="{}" text-anchor="end">{ms}</text>"#, left - 8.0, y + 4.0));
     }
-    lines
-}
-
-fn curve(label: &str, points: &[(u32, f64)], colour: &str, dashes: &str) -> Vec<String> {
-    let pixels: Vec<(f64, f64)> = points.iter().map(|(rate, ms)| (X.pixel(*rate), Y.pixel(*ms))).collect();
-    let Some((last_x, last_y)) = pixels.last() else { return Vec::new() };
-
-    let path: Vec<String> = pixels.iter().map(|(x, y)| format!("{x},{y}")).collect();
-    let stroke = format!(r#"fill="none" stroke="{colour}" stroke-width="2" stroke-dasharray="{dashes}""#);
-    let mut lines = vec![
-        format!(r#"<polyline points="{}" {stroke}/>"#, path.join(" ")),
-        format!(r#"<text x="{}" y="{}" fill="{colour}">{label}</text>"#, last_x + 8.0, last_y + 4.0),
-    ];
-    lines.extend(pixels.iter().map(|(x, y)| format!(r#"<circle cx="{x}" cy="{y}" r="3" fill="{colour}"/>"#)));
     lines
 }
 

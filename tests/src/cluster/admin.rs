@@ -1,5 +1,7 @@
 //! Admin requests: metadata, topic creation, reassignment and leader election.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
@@ -18,6 +20,7 @@ use super::Cluster;
 use crate::raw::Conn;
 
 const TIMEOUT_MS: i32 = 30_000;
+const CREATION_TIMEOUT: Duration = Duration::from_secs(120);
 /// The highest that Kafka 2.8 supports.
 const METADATA_VERSION: i16 = 11;
 const CREATE_VERSION: i16 = 7;
@@ -184,26 +187,16 @@ impl Cluster {
 
     /// Like [`Cluster::create_topic`], with an optional manual assignment.
     pub fn create(&mut self, topic: &NewTopic<'_>) -> anyhow::Result<()> {
-        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
         const EXISTS: i16 = 36;
         let error = self.on_any_broker(|conn| conn.create(topic))?;
         // An earlier attempt whose response was lost may have created it.
         anyhow::ensure!(error == 0 || error == EXISTS, "create {}: error {error}", topic.name);
-        self.wait_in_sync(topic.name, TIMEOUT)?;
-        let partitions = self.leaders(topic.name)?;
-        for part in partitions {
-            // Metadata lists a leader slightly before it accepts requests.
-            self.wait("a new partition", TIMEOUT, |cluster| {
-                let response = cluster.connect(part.leader).and_then(|mut c| c.list_offset(topic.name, part.index, -1));
-                Ok(matches!(response, Ok((0, _))).then_some(()))
-            })?;
-        }
-        Ok(())
+        self.wait_new_partitions(topic.name, 0)
     }
 
     /// Adds partitions up to `count`, and waits until each has a leader and all its replicas in sync.
     pub fn grow_topic(&mut self, topic: &str, count: i32) -> anyhow::Result<()> {
-        const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+        let first_new = self.leaders(topic)?.len();
         let wanted = CreatePartitionsTopic::default().with_name(name(topic)).with_count(count).with_assignments(None);
         let request = CreatePartitionsRequest::default().with_topics(vec![wanted]).with_timeout_ms(TIMEOUT_MS);
 
@@ -212,8 +205,21 @@ impl Cluster {
         anyhow::ensure!(error == 0, "add partitions to {topic}: error {error}");
 
         let is_listed = |cluster: &mut Cluster| Ok((cluster.leaders(topic)?.len() == count as usize).then_some(()));
-        self.wait("the new partitions", TIMEOUT, is_listed)?;
-        self.wait_in_sync(topic, TIMEOUT)
+        self.wait("the new partitions", CREATION_TIMEOUT, is_listed)?;
+        self.wait_new_partitions(topic, first_new)
+    }
+
+    /// Metadata lists a leader before it accepts requests.
+    fn wait_new_partitions(&mut self, topic: &str, first: usize) -> anyhow::Result<()> {
+        self.wait_in_sync(topic, CREATION_TIMEOUT)?;
+
+        for part in self.leaders(topic)?.into_iter().skip(first) {
+            self.wait("a new partition", CREATION_TIMEOUT, |cluster| {
+                let response = cluster.connect(part.leader).and_then(|mut c| c.list_offset(topic, part.index, -1));
+                Ok(matches!(response, Ok((0, _))).then_some(()))
+            })?;
+        }
+        Ok(())
     }
 
     /// The partitions of a topic in order.
@@ -230,7 +236,7 @@ impl Cluster {
     }
 
     /// Waits until every replica of a topic is in sync and every partition has a leader.
-    pub fn wait_in_sync(&mut self, topic: &str, timeout: std::time::Duration) -> anyhow::Result<()> {
+    pub fn wait_in_sync(&mut self, topic: &str, timeout: Duration) -> anyhow::Result<()> {
         let waited = self.wait(&format!("all replicas of {topic} in sync"), timeout, |cluster| {
             let partitions = cluster.leaders(topic)?;
             let in_sync = |p: &PartitionView| p.leader >= 0 && p.isr.len() == p.replicas.len();
@@ -249,7 +255,7 @@ impl Cluster {
     }
 
     /// Waits until every healthy broker reaches the active controller.
-    pub fn wait_controller_reachable(&mut self, timeout: std::time::Duration) -> anyhow::Result<()> {
+    pub fn wait_controller_reachable(&mut self, timeout: Duration) -> anyhow::Result<()> {
         self.wait("an active controller for every broker", timeout, |cluster| {
             let quorum = |id| cluster.connect(id)?.quorum();
             let mut brokers = cluster.brokers().into_iter().filter(|id| cluster.is_healthy(*id));
