@@ -12,12 +12,16 @@ use crate::cluster::{Cluster, NewTopic, Plan};
 use crate::harness::{Peer, slow_syncs};
 
 /// Row names for the command line.
-pub const ROWS: [Row; 3] =
-    [("syncs-ack", Bench::ack_syncs), ("syncs-txn", Bench::txn_syncs), ("round-trip", Bench::round_trip)];
+pub const ROWS: [Row; 4] = [
+    ("syncs-ack", Bench::ack_syncs),
+    ("syncs-txn", Bench::txn_syncs),
+    ("round-trip", |bench, variant| bench.round_trip(variant, Duration::from_millis(20))),
+    // As between zones. Here CPU time does matter, also that of the relay that delays the frames.
+    ("round-trip-2ms", |bench, variant| bench.round_trip(variant, Duration::from_millis(2))),
+];
 
 /// Added to each sync.
 const SYNC: Duration = Duration::from_millis(50);
-const ROUND_TRIP: Duration = Duration::from_millis(20);
 
 fn with_slow_syncs(plan: Plan) -> Result<Plan> {
     Ok(slow_syncs(SYNC)?.iter().fold(plan, |plan, (name, value)| plan.env(name, value)))
@@ -64,10 +68,10 @@ impl Bench {
     }
 
     /// One partition with three replicas. Only the followers' links are slow. Needs root.
-    fn round_trip(&mut self, variant: Variant) -> Result<()> {
+    fn round_trip(&mut self, variant: Variant, delay: Duration) -> Result<()> {
         let mut cluster = Cluster::start(&self.plan(variant)?.namespaces().delay_links())?;
         for follower in [2, 3] {
-            cluster.delay(follower, ROUND_TRIP)?;
+            cluster.delay(follower, delay)?;
         }
 
         // After the delay, because congestion control remembers a connection's shortest round trip.
@@ -81,8 +85,9 @@ impl Bench {
         load::produce(&Load { total: total / 4, ..load }, &self.options)?;
 
         let done = load::produce(&load, &self.options)?;
-        let round_trips = done.wall.div_duration_f64(ROUND_TRIP);
-        self.add("RF 3, one partition, kB per round trip of 20 ms", variant, done.values as f64 / 1e3 / round_trips);
+        let round_trips = done.wall.div_duration_f64(delay);
+        let row = format!("RF 3, one partition, kB per round trip of {} ms", delay.as_millis());
+        self.add(&row, variant, done.values as f64 / 1e3 / round_trips);
         Ok(())
     }
 }
