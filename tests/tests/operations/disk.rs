@@ -128,7 +128,8 @@ fn a_controller_with_a_full_disk_exits() -> anyhow::Result<()> {
     };
     assert_eq!(ended, [full]);
     let stderr = std::fs::read_to_string(log.dir.path().join("stderr.log"))?;
-    eprintln!("{stderr}");
+    let cause = stderr.lines().find_map(|line| line.split_once("millrace-broker: controller: the metadata log failed"));
+    assert!(cause.is_some_and(|(_, cause)| cause.contains("no space left")), "{stderr}");
     producer.wait_for_acks(&mut cluster, 200)?;
     cluster.disk(full)?.free()?;
     cluster.start_node(full)?;

@@ -106,13 +106,13 @@ pub async fn log_quorum_loss(raft: Raft, lease: Duration) {
 
 /// Returns the cause once Raft stops permanently, as it does when the log cannot be written.
 pub async fn wait_for_failure(raft: &Raft) -> String {
-    let mut metrics = raft.metrics();
-    loop {
-        if let Err(fatal) = &metrics.borrow_and_update().running_state {
-            return fatal.to_string();
-        }
-        if metrics.changed().await.is_err() {
-            return "it stopped".to_owned();
-        }
+    // The full metrics change with every tick, which would wake the caller's thread. Raft closes this channel when it
+    // stops, after it has published the cause.
+    let mut server_metrics = raft.server_metrics();
+    while server_metrics.changed().await.is_ok() {}
+
+    match &raft.metrics().borrow_watched().running_state {
+        Err(fatal) => fatal.to_string(),
+        Ok(()) => "it stopped".to_owned(),
     }
 }
