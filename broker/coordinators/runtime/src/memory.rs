@@ -104,11 +104,7 @@ impl CoordinatorLog for MemoryLog {
             self.failure.lock().take()
         };
         if let Some(error) = rejected {
-            return async move {
-                running.await;
-                Err(error)
-            }
-            .boxed();
+            return std::future::ready(Err(error)).boxed();
         }
 
         let mut partitions = self.partitions.lock();

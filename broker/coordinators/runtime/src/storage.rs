@@ -10,7 +10,7 @@ pub trait CoordinatorLog: Send + Sync + 'static {
     /// `epoch`. It fails if the broker lost leadership in between, even if it leads again.
     ///
     /// The batch gets its position in the log before this call returns. The future resolves to its base offset once it
-    /// is committed.
+    /// is committed. If nothing was written, the future is ready at once.
     fn append(&self, partition: i32, epoch: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>>;
 
     /// Whether the ISR currently satisfies `min.insync.replicas`.

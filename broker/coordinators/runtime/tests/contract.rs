@@ -272,6 +272,20 @@ async fn a_failed_append_fails_all_waiting_requests_and_reloads() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_batch_follows_a_rejected_one() {
+    for error in [LogError::TooLarge, LogError::NotEnoughReplicas, LogError::Storage("no space".into())] {
+        let f = Fixture::start(Config { max_batch_bytes: 200, ..CONFIG }).await;
+        f.log.fail_next(error.clone());
+
+        let writes: Vec<_> = (0..20).map(|_| f.increment("a")).collect();
+        assert_eq!(futures::future::join_all(writes).await, vec![Err(error.error_code()); 20]);
+
+        f.runtime.loaded().await;
+        assert_eq!((f.log.batches(0), f.get("a").await), (0, Ok(None)));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn unloading_fails_uncommitted_and_parked_requests() {
     let f = Fixture::start(CONFIG).await;
     let (write, parked) = (f.increment("a"), f.increment_after("a", 60_000));

@@ -3,7 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use bytes::BytesMut;
+use futures::future::{FutureExt, try_join_all};
 use millrace_tasks::Backoff;
 
 use super::Shared;
@@ -50,9 +51,7 @@ async fn write<S: StateMachine>(shared: &Weak<Shared<S>>, partition: &Partition<
         };
 
         while let Some(Batches { batches, last_seq }) = partition.take_batches() {
-            // All batches are appended before any is awaited.
-            try_join_all(batches.into_iter().map(|batch| shared.log.append(partition.index, partition.epoch, batch)))
-                .await?;
+            append(&shared, partition, batches).await?;
             partition.committed(last_seq);
         }
 
@@ -60,4 +59,23 @@ async fn write<S: StateMachine>(shared: &Weak<Shared<S>>, partition: &Partition<
             return Ok(());
         }
     }
+}
+
+/// Appends all batches before it waits for their commit. It stops at a rejected one, because later records may depend on it.
+async fn append<S: StateMachine>(
+    shared: &Shared<S>,
+    partition: &Partition<S>,
+    batches: Vec<BytesMut>,
+) -> Result<(), LogError> {
+    let mut commits = Vec::with_capacity(batches.len());
+    for batch in batches {
+        let mut commit = shared.log.append(partition.index, partition.epoch, batch);
+        match (&mut commit).now_or_never() {
+            None => commits.push(commit),
+            Some(Ok(_)) => {}
+            Some(Err(error)) => return Err(error),
+        }
+    }
+
+    try_join_all(commits).await.map(drop)
 }
