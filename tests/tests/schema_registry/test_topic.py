@@ -3,10 +3,12 @@
 import json
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 from confluent_kafka import Producer
+from confluent_kafka.admin import ConfigResource
 from test_registry_support import ADMIN, KAFKA, code, create_topic, ok, produce, read, record, register, request
-from test_support import METRICS, control, metric, millrace, wait_for
+from test_support import METRICS, control, millrace, wait_for
 
 
 def entry(key, value):
@@ -147,9 +149,16 @@ def test_a_client_cannot_overwrite_a_version():
 
 
 def test_a_migrated_id_reaches_the_metadata():
-    before = metric("millrace_metadata_index")
+    (settings,) = ADMIN.describe_configs([ConfigResource("broker", "1")]).values()
+    data = Path(settings.result()["log.dirs"].value)
+
+    # No API shows the document, and other records raise the metadata index too.
+    def is_stored():
+        return any(b'"highest":50' in log.read_bytes() for log in data.glob("__cluster_metadata/*.log"))
+
+    assert not is_stored()
     produce("_schemas", [schema("migrated", 1, 50)])
-    wait_for("the document", lambda: metric("millrace_metadata_index") > before)
+    wait_for("the document", is_stored)
 
 
 def without_a_registry_the_topic_is_ordinary():
