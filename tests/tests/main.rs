@@ -21,6 +21,7 @@ mod compat;
 mod console;
 mod consumer_groups;
 mod controller_clients;
+mod coordinator_limits;
 mod crash;
 mod damage;
 mod decisions;

@@ -26,7 +26,7 @@ pub struct GroupSettings {
     pub retention_check_interval_ms: i64,
     /// `offsets.commit.timeout.ms`: how long a response waits for its records to commit.
     pub commit_timeout_ms: u64,
-    /// The largest batch that `__consumer_offsets` accepts. A group whose record is larger cannot be stored.
+    /// The largest batch to write to `__consumer_offsets`. A group whose record is larger cannot be stored.
     pub max_batch_bytes: usize,
     pub share: ShareSettings,
     pub consumer: ConsumerSettings,

@@ -64,7 +64,7 @@ pub trait StateMachine: Send + Sized + 'static {
 pub struct RuntimeConfig {
     /// How long a request waits for its records to commit.
     pub commit_timeout: Duration,
-    /// The largest batch that the topic accepts. The state machine must write no record that exceeds it.
+    /// The size at which batches are split. The state machine must refuse a request whose record would exceed it.
     pub max_batch_bytes: usize,
     pub expiration_interval_ms: i64,
 }

@@ -107,11 +107,9 @@ impl CoordinatorLog for InternalLog {
 }
 
 fn append_error(error: &AppendError) -> LogError {
-    use millrace_log::AppendError as Log;
     match error {
         AppendError::NotLeader => LogError::NotLeader,
         AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,
-        AppendError::Log(Log::TooLarge { .. } | Log::LargerThanSegment { .. }) => LogError::TooLarge,
         AppendError::ReadOnly | AppendError::Log(_) => LogError::Storage(error.to_string()),
     }
 }

@@ -17,7 +17,7 @@ use millrace_share::{CoordinatorSettings, ShareCoordinator};
 use millrace_transactions::{MarkerTask, TransactionCoordinator, TransactionSettings};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::options::group_settings;
+use super::options::{coordinator_batch_bytes, group_settings};
 
 /// How long a command on the lease tables waits for its commit. An unresponsive follower is fenced sooner.
 const LEASE_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -102,7 +102,7 @@ fn transaction_settings(config: &BrokerConfig, topic: &TopicConfig) -> Transacti
         timeout_check_interval_ms: config.timeout_check_interval_ms,
         expiration_ms: config.expiration_ms,
         expiration_interval_ms: config.expiration_interval_ms,
-        max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
+        max_batch_bytes: coordinator_batch_bytes(topic),
     }
 }
 
@@ -110,13 +110,10 @@ fn share_settings(config: &BrokerConfig, topic: &TopicConfig) -> CoordinatorSett
     CoordinatorSettings {
         updates_per_snapshot: config.share.updates_per_snapshot,
         write_timeout: Duration::from_millis(config.share.write_timeout_ms),
-        max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
+        max_batch_bytes: coordinator_batch_bytes(topic),
     }
 }
 
 fn lease_settings(topic: &TopicConfig) -> millrace_leases::Settings {
-    millrace_leases::Settings {
-        commit_timeout: LEASE_COMMIT_TIMEOUT,
-        max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
-    }
+    millrace_leases::Settings { commit_timeout: LEASE_COMMIT_TIMEOUT, max_batch_bytes: coordinator_batch_bytes(topic) }
 }

@@ -13,7 +13,7 @@ use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::cleaner::Cleaner;
 use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
 use millrace_groups::share_types::ShareSettings;
-use millrace_groups::{ConsumerSettings, GroupSettings, StreamsSettings};
+use millrace_groups::{ConsumerSettings, DEFAULT_MAX_BATCH_BYTES, GroupSettings, StreamsSettings};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
@@ -230,6 +230,12 @@ pub fn registration(
     }
 }
 
+/// The limit for a coordinator's batches in its internal topic. A limit below the default is meant for producers.
+pub fn coordinator_batch_bytes(topic: &TopicConfig) -> usize {
+    let configured = usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default();
+    configured.max(DEFAULT_MAX_BATCH_BYTES)
+}
+
 /// `topic` is the configuration of the offsets topic.
 pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettings {
     let GroupsConfig {
@@ -255,8 +261,7 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
         offsets_retention_ms,
         retention_check_interval_ms: offsets_retention_check_interval_ms,
         commit_timeout_ms: u64::try_from(offsets_commit_timeout_ms).unwrap_or_default(),
-        max_batch_bytes: usize::try_from(i64::from(topic.max_message_bytes).min(i64::from(topic.segment_bytes)))
-            .unwrap_or_default(),
+        max_batch_bytes: coordinator_batch_bytes(topic),
         share: ShareSettings {
             session_timeout_ms: config.share.session_timeout_ms,
             heartbeat_interval_ms: config.share.heartbeat_interval_ms,

@@ -30,7 +30,8 @@ const MIN_RECORD_BYTES: u64 = 7;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
     Client,
-    /// A local coordinator, which may write control batches and batches without sequence numbers.
+    /// A local coordinator, which may write control batches and batches without sequence numbers. The topic's limits on
+    /// size and timestamps do not apply, because it has already applied the records.
     Coordinator,
 }
 
@@ -108,7 +109,7 @@ fn check(
         TimestampType::LogAppendTime => (spec.now_ms, spec.now_ms),
     };
     if let Some(target) = target {
-        *records = recompress(records, &summary, target, spec.config)?;
+        *records = recompress(records, &summary, target, spec)?;
     }
 
     let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
@@ -165,8 +166,7 @@ fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchV
         return Err(AppendError::invalid("the base offset of a produced batch must be 0"));
     }
 
-    // A transaction cannot end without its marker.
-    if client || !view.is_control() {
+    if client {
         check_size(bytes.len(), spec.config)?;
     }
     if !view.crc_matches() {
@@ -289,12 +289,13 @@ struct TimestampRange {
 
 impl TimestampRange {
     fn new(spec: ValidateSpec<'_>) -> TimestampRange {
-        match spec.config.message_timestamp_type {
-            TimestampType::LogAppendTime => TimestampRange { min: i64::MIN, max: i64::MAX },
-            TimestampType::CreateTime => TimestampRange {
-                min: spec.now_ms.saturating_sub(spec.config.message_timestamp_before_max_ms),
-                max: spec.now_ms.saturating_add(spec.config.message_timestamp_after_max_ms),
-            },
+        if spec.origin == Origin::Coordinator || spec.config.message_timestamp_type == TimestampType::LogAppendTime {
+            return TimestampRange { min: i64::MIN, max: i64::MAX };
+        }
+
+        TimestampRange {
+            min: spec.now_ms.saturating_sub(spec.config.message_timestamp_before_max_ms),
+            max: spec.now_ms.saturating_add(spec.config.message_timestamp_after_max_ms),
         }
     }
 
@@ -321,11 +322,12 @@ fn recompress(
     records: &[u8],
     summary: &RecordSummary,
     to: Compression,
-    config: &TopicConfig,
+    spec: ValidateSpec<'_>,
 ) -> Result<BytesMut, AppendError> {
     let (header, payload) = records.split_at(HEADER_LEN);
     let codec = BatchView::new(records).map_or(0, |view| view.codec());
-    let limit = usize::try_from(config.max_message_bytes).unwrap_or(0);
+    let client = spec.origin == Origin::Client;
+    let limit = usize::try_from(if client { spec.config.max_message_bytes } else { i32::MAX }).unwrap_or(0);
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
 
@@ -340,7 +342,9 @@ fn recompress(
         std::io::ErrorKind::FileTooLarge => AppendError::TooLarge { size: limit + 1, limit },
         _ => AppendError::invalid("failed to recompress the records"),
     })?;
-    check_size(out.len(), config)?;
+    if client {
+        check_size(out.len(), spec.config)?;
+    }
     batch::set_codec(&mut out, to.id());
     Ok(out)
 }

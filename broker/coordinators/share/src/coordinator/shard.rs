@@ -29,7 +29,7 @@ pub struct CoordinatorSettings {
     pub updates_per_snapshot: usize,
     /// `share.coordinator.write.timeout.ms`
     pub write_timeout: Duration,
-    /// The largest batch that the state topic accepts.
+    /// The largest batch to write, in bytes.
     pub max_batch_bytes: usize,
 }
 

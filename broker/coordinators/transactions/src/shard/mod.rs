@@ -37,7 +37,7 @@ pub struct TransactionSettings {
     pub expiration_ms: i64,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`
     pub expiration_interval_ms: i64,
-    /// The largest batch that the topic accepts, in bytes.
+    /// The largest batch to write, in bytes.
     pub max_batch_bytes: usize,
 }
 

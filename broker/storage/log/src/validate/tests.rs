@@ -149,6 +149,21 @@ fn sizes_are_limited() {
 }
 
 #[test]
+fn no_limit_of_the_topic_rejects_a_coordinators_batch() {
+    let small_batches = TopicConfig { max_message_bytes: 100, ..TopicConfig::default() };
+    let small_segments = TopicConfig { segment_bytes: 100, ..TopicConfig::default() };
+    let recompressed = TopicConfig { compression_type: CompressionType::Gzip, ..small_batches.clone() };
+    let current_timestamps = TopicConfig { message_timestamp_before_max_ms: 0, ..TopicConfig::default() };
+
+    for config in [&small_batches, &small_segments, &recompressed, &current_timestamps] {
+        let spec = ValidateSpec { config, origin: Origin::Coordinator, api_version: i16::MAX, now_ms: NOW };
+        let mut records = encode(Compression::None, &entries(30));
+        assert_eq!(validate(&mut records, spec).unwrap().record_count, 30);
+        assert!(records.len() > 100);
+    }
+}
+
+#[test]
 fn zstd_needs_version_seven() {
     let batch = encode(Compression::Zstd(3), &entries(3));
     let config = TopicConfig::default();
