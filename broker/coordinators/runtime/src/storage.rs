@@ -43,7 +43,7 @@ pub enum LogError {
     /// Nothing was written.
     #[error("the ISR is smaller than min.insync.replicas")]
     NotEnoughReplicas,
-    #[doc(hidden)]
+    /// Nothing was written.
     #[error("the batch is larger than the topic accepts")]
     TooLarge,
     /// The batch may have been written.
