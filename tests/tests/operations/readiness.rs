@@ -89,15 +89,26 @@ fn write_long_backlog(cluster: &Cluster, topic: &str) -> Result<()> {
     (0..8).try_for_each(|_| write_backlog(cluster, topic))
 }
 
+/// Whether the metadata of `viewer` has broker `id` as unfenced.
+fn lists(cluster: &Cluster, viewer: i32, id: i32) -> Result<bool> {
+    Ok(cluster.connect(viewer)?.brokers()?.contains(&id))
+}
+
 /// Leaves the broker's replica out of the ISR, behind a throttle.
 fn fall_behind(cluster: &mut Cluster, id: i32, topic: &str) -> Result<()> {
     run(cluster, &format!("config set topic {topic} follower.replication.throttled.replicas=* min.insync.replicas=1"))?;
+    let leader = cluster.leader(topic, 0)?;
+
     cluster.pause(id)?;
-    cluster
-        .wait("a smaller ISR", TIMEOUT, |cluster| Ok((!cluster.leaders(topic)?[0].isr.contains(&id)).then_some(())))?;
+    cluster.wait("its fencing", TIMEOUT, |cluster| Ok((!lists(cluster, leader, id)?).then_some(())))?;
     write_long_backlog(cluster, topic)?;
+
+    // The resumed broker also lists itself before it learns that it was fenced, but then in the ISR.
     cluster.resume(id)?;
-    cluster.wait("its return", TIMEOUT, |cluster| Ok(cluster.connect(id)?.brokers()?.contains(&id).then_some(())))
+    cluster.wait("its return", TIMEOUT, |cluster| {
+        let is_current = !cluster.connect(id)?.partitions(topic)?[0].isr.contains(&id);
+        Ok((is_current && lists(cluster, id, id)? && lists(cluster, leader, id)?).then_some(()))
+    })
 }
 
 #[test]
