@@ -78,10 +78,14 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub fn gap(cluster: &mut Cluster, topic: &str, disruption: Disruption) -> anyhow::Result<Gap> {
     let victim = arrange(cluster, topic, disruption)?;
     let stop = AtomicBool::new(false);
+    let has_ack = AtomicBool::new(false);
     let addrs: Vec<_> = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let seen = std::thread::scope(|scope| {
-        let producer = scope.spawn(|| Producer { addrs, topic, stop: &stop }.run());
-        let injected = inject(cluster, topic, disruption, victim);
+        let producer = scope.spawn(|| Producer { addrs, topic, stop: &stop, has_ack: &has_ack }.run());
+
+        // Without an acknowledgement before the disruption, its gap would not be measured.
+        let started = cluster.wait("a first ack", TIMEOUT, |_| Ok(has_ack.load(Ordering::Relaxed).then_some(())));
+        let injected = started.and_then(|()| inject(cluster, topic, disruption, victim));
         stop.store(true, Ordering::Relaxed);
         let seen = producer.join().map_err(|_| anyhow::anyhow!("the producer panicked"))?;
         injected.map(|boundaries| (seen, boundaries))
@@ -204,6 +208,7 @@ struct Producer<'a> {
     addrs: Vec<(i32, std::net::SocketAddr)>,
     topic: &'a str,
     stop: &'a AtomicBool,
+    has_ack: &'a AtomicBool,
 }
 
 impl Producer<'_> {
@@ -221,7 +226,10 @@ impl Producer<'_> {
             };
             while !self.stop.load(Ordering::Relaxed) {
                 match send(&mut conn, &body) {
-                    Ok(0) => acks.push(Instant::now()),
+                    Ok(0) => {
+                        acks.push(Instant::now());
+                        self.has_ack.store(true, Ordering::Relaxed);
+                    }
                     Ok(error) => {
                         if error != NOT_LEADER {
                             errors.push(format!("error {error}"));
