@@ -104,7 +104,7 @@ fn a_stalled_consumer_holds_little_kernel_memory() -> anyhow::Result<()> {
         let queued = u64::from_str_radix(&row[4][..8], 16)?;
         Ok((queued > 0 && std::mem::replace(&mut last, queued) == queued).then_some(queued))
     })?;
-    assert!(queued < 1 << 20, "{queued}");
+    assert!(queued < 192 << 10, "{queued}");
     Ok(())
 }
 

@@ -37,9 +37,9 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Idle time before the kernel sends TCP keepalive probes.
 const KEEPALIVE: Duration = Duration::from_secs(120);
-/// A send buffer that grows holds this much besides the bytes in flight. More would escape the response memory, and make
-/// a slow reader look stalled.
-const KERNEL_UNSENT_BYTES: u32 = 256 << 10;
+/// A send buffer that grows holds this much besides the bytes in flight. More would escape the response memory, make a
+/// slow reader look stalled, and slow down large fetches.
+const KERNEL_UNSENT_BYTES: u32 = 64 << 10;
 
 /// Connections that are still open after this time are abandoned.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(1800);
