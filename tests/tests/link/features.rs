@@ -6,6 +6,7 @@ use millrace_tests::harness::{Dir, free_port};
 use millrace_tests::raw::registry::RegistryPort;
 use serde_json::json as value;
 
+use super::fixture::holds;
 use super::*;
 use crate::link_kafka::reader::numbers;
 use crate::link_kafka::writer::Writer;
@@ -33,6 +34,41 @@ fn a_tiered_copy_continues_after_a_restart_with_its_last_batch_in_the_bucket() -
     assert_eq!(numbers(&pair.wait_for_copy("orders")?), Vec::from_iter(50..200));
     link.run(&["verify"])?;
     link.promote()
+}
+
+#[test]
+fn compacted_offsets_before_an_open_transaction_are_no_upload_lag() -> Result<()> {
+    let (_bucket, target) = fixture::start(fixture::single_node())?;
+    let mut pair = Pair { source: Cluster::start(&nodes(1))?, target };
+    let eager = [("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")];
+    pair.source.create_topic("table", 1, 1, &eager)?;
+    for key in [0, 1] {
+        Writer::with(&pair.source, &[])?.write("table", 0, key..key + 1)?;
+    }
+
+    // The first transaction replaces offset 1. Its marker follows the second's record, so the link does not copy it yet.
+    let first = Writer::transactional(&pair.source, "first")?;
+    let second = Writer::transactional(&pair.source, "second")?;
+    first.write("table", 0, 1..2)?;
+    second.write("table", 0, 2..3)?;
+    first.commit()?;
+    until("the compaction", || {
+        Ok(read(&pair.source, "table", Isolation::Committed)?.iter().map(|record| record.offset).eq([0, 2]))
+    })?;
+
+    pair.link(&["-c", "topic.config.remote.storage.enable=true"])?;
+    until("the copy", || Ok(bounds(&pair.target, "table").is_ok_and(|bounds| bounds == (0, 3))))?;
+    let tiering = |field: &str| -> Result<Value> {
+        Ok(json(&pair.target, "topic describe table")?[0]["partitions"][0]["tiering"][field].clone())
+    };
+    until("the first upload", || Ok(tiering("remote_end")? == 1))?;
+    until("the end of the lag", || Ok(tiering("upload_lag_ms")? == 0))?;
+    holds("no lag", || Ok(tiering("upload_lag_ms")? == 0))?;
+
+    second.commit()?;
+    until("the last upload", || Ok(tiering("remote_end")? == 6))?;
+    assert_eq!(numbers(&read(&pair.target, "table", Isolation::Committed)?), [0, 1, 2]);
+    Ok(())
 }
 
 #[test]

@@ -73,7 +73,10 @@ impl UploadLag {
 fn ready_offsets(partition: &Partition, now_ms: i64) -> Option<Range<i64>> {
     let from = partition.log().remote_head()?.end.max(partition.local_start_offset());
     let until = partition.upload_end(from, now_ms).ok()?;
-    (from < until).then_some(from..until)
+
+    // A copy of a compacted topic can have a gap just before an open transaction.
+    let bytes = partition.log().bytes_between(from, until).ok()?;
+    (bytes > 0).then_some(from..until)
 }
 
 #[cfg(test)]
