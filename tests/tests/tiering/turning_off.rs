@@ -36,14 +36,14 @@ fn replace_follower(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_in_sync(TOPIC, TIMEOUT)
 }
 
-/// Why broker 2 keeps its records; `None` once the topic is not tiered.
-fn retained_for(cluster: &Cluster) -> Result<Option<String>> {
+/// Why the broker keeps its records; `None` once the topic is not tiered.
+fn retained_on(cluster: &Cluster, broker: i32) -> Result<Option<String>> {
     let request = DescribeTieringRequest { topics: vec![TOPIC.to_owned()] };
-    Ok(cluster.connect(2)?.request(0, &request)?.replicas.pop().map(|replica| replica.retained_for))
+    Ok(cluster.connect(broker)?.request(0, &request)?.replicas.pop().map(|replica| replica.retained_for))
 }
 
 fn wait_untiered(cluster: &mut Cluster) -> Result<()> {
-    cluster.wait("the end of tiering", TIMEOUT, |cluster| Ok(retained_for(cluster)?.is_none().then_some(())))
+    cluster.wait("the end of tiering", TIMEOUT, |cluster| Ok(retained_on(cluster, 2)?.is_none().then_some(())))
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_stopped_replica_with_the_only_history_is_awaited() -> Result<()> {
     turn_off(&cluster, "remote.log.delete.on.disable=true")?;
     write(&cluster, TOPIC, 3_000..3_100)?;
     check(&cluster, TOPIC, 0..3_100)?;
-    assert_eq!(retained_for(&cluster)?.as_deref(), Some("disabling"));
+    assert_eq!(retained_on(&cluster, 2)?.as_deref(), Some("disabling"));
 
     cluster.start_node(1)?;
     wait_untiered(&mut cluster)?;
@@ -159,6 +159,57 @@ fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Resu
     check(&cluster, TOPIC, 0..3_100)
 }
 
+/// Broker 2 has only the last records, and is no replica while tiering ends. It is one again, and still stopped.
+fn outdated_follower(later_change: &[&str]) -> Result<(Dir, Cluster)> {
+    let (bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    cluster.stop(2)?;
+    assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[1]))?, 0);
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    cluster.wait("the end of tiering", TIMEOUT, |cluster| Ok(retained_on(cluster, 1)?.is_none().then_some(())))?;
+    configure(&cluster, later_change)?;
+
+    assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[1, 2]))?, 0);
+    Ok((bucket, cluster))
+}
+
+/// The confirmation is removed, or tiering is on again and uploads nothing yet.
+const LATER_CHANGES: [&[&str]; 2] = [
+    &["unset", "topic", TOPIC, "remote.log.delete.on.disable"],
+    &["set", "topic", TOPIC, "remote.storage.enable=true", "remote.copy.lag.ms=3600000"],
+];
+
+fn check_both_replicas(cluster: &mut Cluster) -> Result<()> {
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    check(cluster, TOPIC, 0..3_100)?;
+    cluster.stop(1)?;
+    check(cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn a_replica_that_missed_the_end_of_tiering_copies_the_history() -> Result<()> {
+    for change in LATER_CHANGES {
+        let (_bucket, mut cluster) = outdated_follower(change)?;
+        cluster.start_node(2)?;
+        check_both_replicas(&mut cluster)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_missed_the_end_of_tiering_deletes_nothing_through_an_election() -> Result<()> {
+    for change in LATER_CHANGES {
+        let (_bucket, mut cluster) = outdated_follower(change)?;
+        cluster.kill9(1)?;
+        cluster.start_node(2)?;
+        cluster.start_node(1)?;
+        check_both_replicas(&mut cluster)?;
+    }
+    Ok(())
+}
+
 /// The follower has evicted all records, and the leader would do so in its next round.
 fn evicted_on_follower() -> Result<(Dir, Cluster)> {
     let (bucket, mut cluster) = uploaded()?;
@@ -217,6 +268,10 @@ fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> 
     write(&cluster, TOPIC, 3_000..3_100)?;
     wait_untiered(&mut cluster)?;
     assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST)?.offset, 3_000);
+    assert!(!cluster.log_text(2).contains("copying the partition again"));
+
+    cluster.restart(2)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     assert!(!cluster.log_text(2).contains("copying the partition again"));
     check(&cluster, TOPIC, 3_000..3_100)
 }

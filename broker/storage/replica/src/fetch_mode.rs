@@ -66,7 +66,11 @@ impl FetchMode {
             }
             (FetchMode::Append, ErrorCode::OffsetOutOfRange, _)
                 if log_start == partition.log_end_offset()
-                    || partition.lacks_history(partition.follower_start(), log_start) =>
+                    || partition.must_copy_history(
+                        partition.shared().node_id,
+                        partition.follower_start(),
+                        log_start,
+                    ) =>
             {
                 *self = FetchMode::Probe;
             }

@@ -82,6 +82,7 @@ impl Partition {
         // The elected start may be the one of a replica that had left its earlier records to the bucket.
         if let Some(elected) = logs.elected()
             && !self.lacks_history(elected.start, own_start)
+            && !self.may_follow_erased_uploads(elected.start)
         {
             start = start.max(elected.start);
         }

@@ -429,7 +429,7 @@ impl Partition {
         };
 
         // The error makes it copy the log again. Until then it must neither lead nor delay acknowledgements.
-        if self.lacks_history(log_start, own_start) {
+        if self.must_copy_history(id, log_start, own_start) {
             if self.progress().expel_replica(id, &cx) {
                 shared.isr.push(self.key());
             }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use millrace_log::PartitionKey;
 use millrace_metadata::config::RemoteConfig;
-use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION};
+use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION, ONE_HISTORY};
 use millrace_metadata::replica_logs::{LogReport, LogStatus};
-use millrace_metadata::{Image, PartitionImage};
+use millrace_metadata::{Image, NodeId, PartitionImage};
 use millrace_store::StoreError;
 
 use crate::manager::ReplicaManager;
@@ -166,6 +166,27 @@ impl Partition {
         // Below `LOCAL_STARTS`, the head is removed at once.
         let remote = self.log().config().remote;
         remote.deletes_on_disable && !remote.is_enabled
+    }
+
+    /// Whether a replica must copy its leader's earlier records before it is in the ISR. One that was away when tiering
+    /// ended returns with a log that starts after its evicted records, and the topic's settings may no longer show that.
+    pub(crate) fn must_copy_history(&self, follower: NodeId, follower_start: i64, leader_start: i64) -> bool {
+        let is_in_isr = || {
+            let image = self.shared().image();
+            image.partition_by_id(self.key()).is_some_and(|known| known.isr.contains(&follower))
+        };
+
+        self.lacks_history(follower_start, leader_start)
+            || (follower_start > leader_start && self.may_follow_erased_uploads(follower_start) && !is_in_isr())
+    }
+
+    /// Whether another log may start at `start` because it evicted records that the bucket no longer has. From
+    /// `ONE_HISTORY` on, the metadata has the deletions that a leader must repeat, so it need not trust such a start.
+    pub(crate) fn may_follow_erased_uploads(&self, start: i64) -> bool {
+        let image = self.shared().image();
+        image.tiering().claim().is_some()
+            && image.level(MILLRACE_VERSION) >= ONE_HISTORY
+            && self.log().remote_head().is_none_or(|head| head.end < start)
     }
 }
 
