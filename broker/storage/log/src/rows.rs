@@ -177,9 +177,8 @@ pub fn put_marker_spans(out: &mut KvBatch, plog: PlogId, spans: &MarkerSpans) {
 }
 
 pub fn get_transactions(rows: &dyn Kv, plog: PlogId) -> Result<Transactions, StoreError> {
-    let mut all = Transactions::default();
+    let mut all = Transactions::loaded(get_marker_spans(rows, plog)?);
     let mut damaged = false;
-    all.spans = get_marker_spans(rows, plog)?;
     if all.spans.0.is_empty() {
         return Ok(all);
     }

@@ -59,6 +59,8 @@ pub struct Transactions {
     /// Transactions whose marker may be above the high watermark, by marker offset. Not stored: a restart may make them
     /// stable early, but their outcome is already final.
     unreplicated: VecDeque<CompletedTxn>,
+    /// One past the last marker that was loaded from the rows, and so is missing from `unreplicated`.
+    loaded_end: i64,
     pub(crate) spans: MarkerSpans,
 }
 
@@ -72,6 +74,11 @@ impl PartialEq for Transactions {
 impl Eq for Transactions {}
 
 impl Transactions {
+    pub(crate) fn loaded(spans: MarkerSpans) -> Transactions {
+        let loaded_end = spans.0.last().map_or(0, |(marker_offset, _)| marker_offset + 1);
+        Transactions { loaded_end, spans, ..Transactions::default() }
+    }
+
     pub(crate) fn complete(&mut self, txn: CompletedTxn) {
         self.spans.add(txn, false);
         self.unreplicated.push_back(txn);
@@ -89,6 +96,11 @@ impl Transactions {
     pub(crate) fn first_unreplicated(&mut self, high_watermark: i64) -> Option<i64> {
         while self.unreplicated.pop_front_if(|txn| txn.marker_offset < high_watermark).is_some() {}
         self.unreplicated.iter().map(|txn| txn.first_offset).min()
+    }
+
+    /// Whether a restart has made a transaction stable before its marker is replicated.
+    pub(crate) fn may_be_stable_early(&self, high_watermark: i64) -> bool {
+        high_watermark < self.loaded_end
     }
 
     /// The aborted transactions that overlap `[from, until)`, by marker offset.
@@ -113,6 +125,7 @@ impl Transactions {
     pub(crate) fn truncate_end(&mut self, to: i64) -> Option<i64> {
         self.aborted.retain(|txn| txn.marker_offset < to);
         self.unreplicated.retain(|txn| txn.marker_offset < to);
+        self.loaded_end = self.loaded_end.min(to);
         self.spans.truncate(to)
     }
 }

@@ -495,6 +495,31 @@ fn the_last_record_of_a_committed_transaction_stays() {
 }
 
 #[test]
+fn a_marker_above_the_high_watermark_removes_no_earlier_value_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    let marker = Marker { producer_id: 2, producer_epoch: 0, coordinator_epoch: 0, committed: true };
+    replica.append(next_batch(&[], &[(1, false)], Compression::None, 0), Origin::Client);
+    replica.append(next_batch(&[], &[(1, false)], Compression::None, 2), Origin::Client);
+    replica.append(marker.encode(0), Origin::Coordinator);
+    replica.log.location().plog.flush(3).unwrap();
+    replica.store.close().unwrap();
+    drop(replica);
+
+    let replica = Replica::open(&dir, config());
+    assert_eq!(replica.log.last_stable_offset(2), Some(2));
+    let plan =
+        |high_watermark| replica.log.plan_cleaning(CleaningBounds::unreplicated(high_watermark), u64::MAX, 0).unwrap();
+    assert!(plan(2).is_none());
+    assert!(plan(3).is_some());
+
+    // The transaction is open again, and may be aborted if its coordinator has lost the decision.
+    replica.log.truncate(2).unwrap();
+    replica.append(Marker { committed: false, ..marker }.encode(0), Origin::Coordinator);
+    assert_eq!(replica.offsets_after_cleaning(0), [0]);
+}
+
+#[test]
 fn the_last_record_stays_before_any_number_of_aborted_transactions() {
     for transactions in [1, 700] {
         let dir = tempfile::tempdir().unwrap();

@@ -142,7 +142,13 @@ impl PartitionLog {
         if cleanable_end <= checkpoint.clean_end && !has_expired_tombstones {
             return Ok(None);
         }
+
+        // A truncation can reopen such a transaction. If it is then aborted, the values that it replaced must still exist.
         self.load()?;
+        if self.try_state(|state, _| state.transactions.may_be_stable_early(high_watermark)) != Some(false) {
+            return Ok(None);
+        }
+
         let stable = self.last_stable_offset(high_watermark.min(bounds.durable_end)).unwrap_or(bounds.log_start);
         let mut until = cleanable_end.min(stable);
         if config.min_compaction_lag_ms > 0 {
