@@ -119,6 +119,7 @@ pub struct DamageUpdate {
 pub struct RemoteCleaning {
     /// Below this offset each key occurs once.
     pub clean_end: i64,
+    /// When the last pass began whose key map held all dirty keys.
     pub cleaned_ms: i64,
     /// The earliest delete horizon below `clean_end`.
     pub next_horizon_ms: i64,

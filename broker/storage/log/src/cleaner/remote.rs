@@ -17,6 +17,7 @@ use crate::transactions::CompletedTxn;
 pub struct RemotePass {
     filter: BatchFilter,
     dirty_start: i64,
+    is_partial: bool,
 }
 
 impl RemotePass {
@@ -42,12 +43,17 @@ impl RemotePass {
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             progress: Progress::default(),
         };
-        RemotePass { filter, dirty_start: dirty.start }
+        RemotePass { filter, dirty_start: dirty.start, is_partial: false }
     }
 
     /// The pass leaves the records from this offset on untouched.
     pub fn until(&self) -> i64 {
         self.filter.until
+    }
+
+    /// Whether the key map could not hold all dirty keys.
+    pub fn is_partial(&self) -> bool {
+        self.is_partial
     }
 
     /// Lowers [`RemotePass::until`]. Call it before the keys from `offset` on are mapped.
@@ -86,6 +92,7 @@ impl RemotePass {
                 && !filter.keys.insert(key, offset)
             {
                 filter.until = offset;
+                self.is_partial = true;
                 break;
             }
         }
@@ -124,6 +131,23 @@ mod tests {
     use super::*;
 
     const NOW_MS: i64 = 1_000_000;
+
+    #[test]
+    fn only_a_full_key_map_leaves_the_pass_partial() {
+        let mut records = BatchBuilder::new();
+        for key in 0..100_u8 {
+            records.append(1, Some(&[key]), Some(b"value"));
+        }
+        let batch = records.finish();
+
+        for (map_bytes, is_partial) in [(400, true), (40_000, false)] {
+            let mut pass =
+                RemotePass::new(&TopicConfig::default(), &RemoteState::default(), 0..200, 0, map_bytes, NOW_MS);
+            pass.map_keys(BatchView::new(&batch).unwrap()).unwrap();
+            pass.stop_at(100);
+            assert_eq!(pass.is_partial(), is_partial);
+        }
+    }
 
     #[test]
     fn a_horizon_from_a_disk_starts_again_in_the_bucket() {

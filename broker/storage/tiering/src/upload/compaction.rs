@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_log::cleaner::RemotePass;
 use millrace_log::{CompletedTxn, PartitionKey};
-use millrace_metadata::tiering::{Generation, RemoteHead};
+use millrace_metadata::tiering::{Generation, RemoteCleaning, RemoteHead};
 use millrace_records::{BatchView, DecodeError};
 use millrace_replica::Partition;
 
@@ -143,8 +143,12 @@ impl Compaction {
             end = entry.end;
         }
 
+        // The keys that did not fit must not wait for another period.
+        let cleaned_ms = if pass.is_partial() { head.cleaning.cleaned_ms } else { now_ms };
+        let cleaning = RemoteCleaning { cleaned_ms, ..pass.finish() };
+
         Ok(Some(Finished {
-            compacted: Compacted { written: writer.finish().await?, end, cleaning: pass.finish() },
+            compacted: Compacted { written: writer.finish().await?, end, cleaning },
             generation: output.generation,
             leader_epoch: self.leader_epoch,
             replaced: self.head,
