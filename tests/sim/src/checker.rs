@@ -13,10 +13,12 @@ use crate::payload::{is_stored_as, records};
 use crate::plan::{is_compacted, is_copy};
 use crate::position::{Leader, Reader};
 use crate::promises::{KEEPS_WRITTEN, Promises};
-use crate::rpc::{Rec, Tp, is_idempotent};
+use crate::rpc::{Rec, Tp};
+use crate::sequences;
 
 pub const SURVIVES: &str = "durable records survive a restart";
 pub const ACCEPTED: &str = "an idempotent producer's sequence is always accepted";
+pub const NO_REGRESSION: &str = "committed group offsets never regress";
 pub const ELIGIBLE: &str = "ISR and ELR members have all committed records";
 pub const STAYS_ELIGIBLE: &str = "a takeover leaves the ISR eligible";
 
@@ -55,12 +57,21 @@ pub struct History {
     /// When the ISR became empty, until it has a complete member again.
     outage_began_ms: Option<i64>,
     /// An election has waited in vain for the complete replicas.
-    pub had_incomplete_leader: bool,
+    had_incomplete_leader: bool,
+    /// The highest log start offset at which a replica has begun without the earlier records.
+    skipped_end: usize,
     pub promises: Promises,
     reader: Reader,
 }
 
 impl History {
+    /// Whether the leader may refuse the sequence of the producer that sends `value`.
+    pub fn may_refuse(&self, value: u64) -> bool {
+        self.loss_allowed
+            || self.had_incomplete_leader
+            || sequences::may_be_forgotten(&self.committed, self.skipped_end, value)
+    }
+
     /// Stands in for a record that was deleted or compacted away.
     fn removed(&self, offset: usize) -> Rec {
         self.committed.get(offset).copied().unwrap_or(Rec::ABSENT)
@@ -223,7 +234,11 @@ impl Checker {
         self.stale.extend(partition.isr.iter().map(|node| (*node, tp)));
         let history = self.histories.entry(tp).or_default();
         history.had_incomplete_leader = true;
-        if self.image.replica_logs(tp).commit_limit().is_none() {
+
+        // Its log may end with records that a later leader had discarded.
+        let log = self.replicas.get(&(partition.leader, tp)).map_or(&[][..], |shadow| &shadow.recs);
+        let diverges = log.iter().zip(&history.committed).any(|(own, committed)| own != committed);
+        if diverges || self.image.replica_logs(tp).commit_limit().is_none() {
             history.loss_allowed = true;
             history.has_hidden_loss = true;
         }
@@ -300,6 +315,10 @@ impl Checker {
         if shadow.location != location {
             // The log was moved or is copied again. `eligible` checks that this loses nothing.
             *shadow = Shadow { location, ..Shadow::default() };
+        }
+        let start = partition.log_start_offset() as usize;
+        if start > shadow.recs.len() {
+            history.skipped_end = history.skipped_end.max(start);
         }
         if shadow.boot != node.boot {
             history.promises.check_start(partition).map_err(|violation| violation.on(node.id, partition))?;
@@ -519,6 +538,13 @@ impl Checker {
         log
     }
 
+    /// Whether the leader may serve less than what was committed.
+    pub fn may_be_incomplete(&self, tp: &Tp) -> bool {
+        self.histories.get(tp).is_some_and(|history| {
+            history.loss_allowed || (history.had_incomplete_leader && history.outage_began_ms.is_some())
+        })
+    }
+
     pub fn is_loss_allowed(&self, tp: &Tp) -> bool {
         self.histories.get(tp).is_some_and(|t| t.loss_allowed)
     }
@@ -594,15 +620,8 @@ impl Checker {
         let Some(history) = self.histories.get(tp).filter(|t| !t.loss_allowed) else {
             return Ok(());
         };
-        let mut last: BTreeMap<u64, u64> = BTreeMap::new();
-        for (offset, rec) in history.committed.iter().enumerate().filter(|(_, r)| is_idempotent(r.value)) {
-            let before = last.insert(rec.value >> 32, rec.value);
-            if before.is_some_and(|b| b >= rec.value) {
-                let text = format!("{tp:?}: {:x} at {offset} follows {before:x?}", rec.value);
-                return Err(Violation::new("idempotent records appear once and in order", text));
-            }
-        }
-        Ok(())
+        let checked = sequences::check(&history.committed, history.skipped_end);
+        checked.map_err(|violation| Violation::new(violation.rule, format!("{tp:?}: {}", violation.text)))
     }
 }
 
@@ -645,8 +664,9 @@ fn read_new_records(
                 if offset as usize != shadow.recs.len() {
                     return Err(format!("offset {offset} follows {}", shadow.recs.len()));
                 }
-                if shadow.recs.last().is_some_and(|r| r.epoch > rec.epoch)
-                    && !(history.loss_allowed && is_compacted(partition.topic()))
+                // After a loss, what stands in for a removed record may be from another history.
+                let may_follow_gap = offset as usize == log_start || is_compacted(partition.topic());
+                if shadow.recs.last().is_some_and(|r| r.epoch > rec.epoch) && !(history.loss_allowed && may_follow_gap)
                 {
                     return Err(format!("epoch {} at {offset} follows a larger one", rec.epoch));
                 }

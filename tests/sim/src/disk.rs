@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
 use millrace_log::{DirSetup, LogDerive};
@@ -46,7 +46,7 @@ impl Disk {
             mirror.restart(&inner.plogs().unwrap());
         }
 
-        let mirror = self.mirror.clone();
+        let mirror = self.mirror.as_ref().map_or_else(Weak::new, Arc::downgrade);
         let store = Store { inner: inner.clone(), bad: self.bad_batches.clone(), mirror, logs: Mutex::default() };
         (inner, DirSetup { path: self.path().into(), id: self.id, store: Ok(Arc::new(store)) })
     }
@@ -112,8 +112,9 @@ fn checksum_mismatch() -> StoreError {
 struct Store {
     inner: MemoryStore,
     bad: Arc<BadBatches>,
-    mirror: Option<Arc<Mirror>>,
-    logs: Mutex<BTreeMap<PlogId, Arc<Log>>>,
+    /// Both are weak: the logs' observers keep this store alive, and the real store must end with the run.
+    mirror: Weak<Mirror>,
+    logs: Mutex<BTreeMap<PlogId, Weak<Log>>>,
 }
 
 impl StoreFiles for Store {
@@ -131,7 +132,7 @@ impl StoreFiles for Store {
     }
 
     fn repair(&self, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError> {
-        let log = self.logs.lock().unwrap().get(&damage.log).cloned().ok_or(StoreError::Closed)?;
+        let log = self.logs.lock().unwrap().get(&damage.log).and_then(Weak::upgrade).ok_or(StoreError::Closed)?;
         for meta in &damage.batches {
             let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = *meta;
             let is_copy = |view: BatchView| view.last_offset() == last_offset && view.leader_epoch() == leader_epoch;
@@ -168,9 +169,9 @@ impl LogStore for Store {
         observer: Arc<dyn Observer>,
     ) -> Result<Arc<dyn Plog>, StoreError> {
         let inner = self.inner.open(id, class, observer)?;
-        let mirrored = self.mirror.as_ref().map(|mirror| mirror.open(&*inner, class));
+        let mirrored = self.mirror.upgrade().map(|mirror| mirror.open(&*inner, class));
         let log = Arc::new(Log { inner, bad: self.bad.clone(), mirrored });
-        self.logs.lock().unwrap().insert(id, log.clone());
+        self.logs.lock().unwrap().insert(id, Arc::downgrade(&log));
         Ok(log)
     }
 

@@ -2,7 +2,7 @@
 
 use millrace_replica::ELECTION_WAIT_MS;
 
-use crate::checker::{ACCEPTED, ELIGIBLE, STAYS_ELIGIBLE, SURVIVES};
+use crate::checker::{ACCEPTED, ELIGIBLE, NO_REGRESSION, STAYS_ELIGIBLE, SURVIVES};
 use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
@@ -99,6 +99,14 @@ fn turning_tiering_off_with_the_shortest_log_is_detected() {
     });
 }
 
+/// The checker excuses missing history only outside the ISR.
+#[test]
+fn an_outdated_replica_that_joins_the_isr_is_detected() {
+    assert_plan_breaks(TIERED_SEEDS, Mutation::HidesLogStart, uploads::RETAINED, |seed| {
+        of_three(seed, 1, &[]).with_outdated_replica()
+    });
+}
+
 #[test]
 fn a_clone_that_ignores_the_lease_is_detected() {
     let clone = Planned { at_ms: 1_500, fault: Fault::SecondCluster(Relation::Clone) };
@@ -133,6 +141,7 @@ fn an_older_copy_that_leads_without_waiting_is_detected() {
 
     let leads_alone = [snapshot, crash(2_700, 1, 2_500), crash(2_700, 2, 2_500)];
     assert_plan_breaks(MIXED_SEEDS, Mutation::SkipsElectionWait, ACCEPTED, |seed| of_three(seed, 1, &leads_alone));
+    assert_plan_breaks(MIXED_SEEDS, Mutation::SkipsElectionWait, NO_REGRESSION, |seed| of_three(seed, 1, &leads_alone));
 }
 
 /// The checker excuses only a new leader whose predecessor stays in the ISR.
@@ -186,6 +195,12 @@ fn a_copy_without_a_comparison_is_detected() {
 fn a_copy_that_misses_tombstones_is_detected() {
     let pause = Planned { at_ms: 1_500, fault: Fault::Link(LinkFault::Pause { ms: 4_000 }) };
     assert_rule_breaks(LINK_SEEDS, Mutation::IgnoresTombstoneWindow, history::TABLE, &[pause]);
+}
+
+/// The checker excuses only offsets without a batch.
+#[test]
+fn a_copy_that_is_not_uploaded_is_detected() {
+    assert_rule_breaks(LINK_SEEDS, Mutation::SkipsCompactedCopies, uploads::UPLOADED, &[]);
 }
 
 #[test]

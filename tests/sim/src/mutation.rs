@@ -74,12 +74,16 @@ pub enum Mutation {
     KeepsBareOffsets,
     /// A replica evicts up to its high watermark.
     EvictsBeforeUpload,
+    /// A follower's fetch omits its log start offset.
+    HidesLogStart,
     /// A clone writes snapshots without the lease, like release 0.3.0.
     CloneIgnoresLease,
     /// A cluster without a copy stores a dispute.
     DisputesItself,
     /// A leader commits a head although a PUT has failed.
     IgnoresFailedPut,
+    /// A leader commits no upload of a compacted copy.
+    SkipsCompactedCopies,
     /// A sweep keeps only what the newest snapshot reaches.
     SweepsFromNewestSnapshot,
     /// A follower starts after the uploaded records without their producer state.

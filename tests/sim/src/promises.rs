@@ -1,6 +1,7 @@
 //! What responses have promised beyond the committed log: `acks=1`, writes after a loss, and deletions.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use millrace_metadata::{DirId, NodeId};
 use millrace_replica::Partition;
@@ -89,8 +90,13 @@ impl Promises {
     }
 
     pub fn check_start(&self, replica: &Partition) -> Result<(), Violation> {
-        let found = replica.local_start_offset();
-        match self.starts.get(&log_id(replica)).filter(|start| found < **start) {
+        self.check_offsets(log_id(replica), replica.local_start_offset()..replica.log_end_offset())
+    }
+
+    /// A crash during a log's deletion can leave it empty, with its id.
+    fn check_offsets(&self, log: (DirId, PlogId), offsets: Range<i64>) -> Result<(), Violation> {
+        let found = offsets.start;
+        match self.starts.get(&log).filter(|start| found < **start && offsets != (0..0)) {
             Some(start) => Err(Violation::new(STAYS_DELETED, format!("it started at {start}, and now at {found}"))),
             None => Ok(()),
         }
@@ -104,6 +110,16 @@ fn log_id(replica: &Partition) -> (DirId, PlogId) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_empty_log_may_start_before_a_deletion() {
+        let log = (DirId::default(), 1);
+        let promises = Promises { starts: [(log, 3)].into(), ..Promises::default() };
+
+        for (offsets, is_accepted) in [(3..9, true), (0..0, true), (0..1, false), (2..2, false), (2..9, false)] {
+            assert_eq!(promises.check_offsets(log, offsets.clone()).is_ok(), is_accepted, "{offsets:?}");
+        }
+    }
 
     #[test]
     fn a_waiver_covers_only_earlier_epochs() {

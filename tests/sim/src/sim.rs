@@ -30,6 +30,7 @@ mod rpc;
 mod run;
 mod schema_ledger;
 mod seeds;
+mod sequences;
 mod stats;
 mod table;
 mod throttle_ledger;

@@ -13,7 +13,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use millrace_log::{RemoteState, TimestampOffset};
 use millrace_metadata::tiering::{BucketClaim, HeadUpdate, RemoteHead, TieringCommand};
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::{Image, NodeId, TopicImage};
 use millrace_replica::{
     Eviction, Rebuild, RemoteBatches, RemoteError, RemoteLog, RemoteRead, ReplicaManager, TimeQuery,
 };
@@ -30,6 +30,7 @@ use rand::Rng;
 use super::stats::Count;
 use super::store::{Connection, SimBucket};
 use crate::mutation::Mutation;
+use crate::plan::{is_compacted, is_copy};
 
 const RETENTION_INTERVAL_MS: i64 = 400;
 const REBUILD_INTERVAL_MS: i64 = 20;
@@ -269,7 +270,14 @@ impl Context {
             self.ownership.set(ownership);
             let Some(generation) = checked? else { return Ok(false) };
 
-            let round = self.uploader.round(&self.image(), generation, &settings, self.now_ms()).await?;
+            let mut round = self.uploader.round(&self.image(), generation, &settings, self.now_ms()).await?;
+            if self.bucket.mutation == Some(Mutation::SkipsCompactedCopies) {
+                let image = self.image();
+                let is_skipped = |topic: &TopicImage| is_copy(&topic.name) && is_compacted(&topic.name);
+                round.updates.retain(|update| !image.topic_by_id(&update.topic).is_some_and(|it| is_skipped(it)));
+                round.has_more = false;
+            }
+
             self.commit(round.updates).await?;
             damage::report_failed_reads(self, &self.status).await?;
             if !round.has_more {

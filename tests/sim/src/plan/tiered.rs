@@ -116,6 +116,17 @@ impl Plan {
         self.faults.sort_by_key(|planned| planned.at_ms);
         self
     }
+
+    /// As [`Plan::with_tiering_turned_off`]. The broker with little history misses the end of tiering, and returns once it
+    /// is on again, during an outage of the bucket.
+    pub fn with_outdated_replica(mut self) -> Plan {
+        self.faults = vec![
+            Planned { at_ms: 2_800, fault: Fault::ReassignOffline { node: 1, topic: 0, partition: 0, down_ms: 1_500 } },
+            Planned { at_ms: 3_500, fault: Fault::Bucket { node: None, fault: BucketFault::Outage, ms: 2_500 } },
+            Planned { at_ms: 4_000, fault: Fault::Tiering { topic: 0, mode: TieringMode::On } },
+        ];
+        self.with_tiering_turned_off()
+    }
 }
 
 /// Small enough that a few hundred records fill several levels of pages.

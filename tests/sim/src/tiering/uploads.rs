@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use millrace_metadata::Image;
 use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::{Location, RemoteHead};
+use millrace_metadata::{Image, NodeId};
 use millrace_replica::Partition;
 use millrace_tiering::format::{BLOCK, CHUNK, Entry};
 use millrace_tiering::snapshots::{self, SnapshotId};
@@ -21,6 +21,7 @@ use crate::plan::is_compacted;
 use crate::rpc::Tp;
 
 pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
+pub const UPLOADED: &str = "all stable records are uploaded";
 pub const KEEPS_LOCAL: &str = "turning tiering off keeps what a replica retains locally";
 pub const SNAPSHOTS: &str = "every retained snapshot is readable";
 pub const OWNED: &str = "only a copy of the cluster, or its original, releases the bucket";
@@ -39,6 +40,8 @@ pub struct Uploads {
     manifests: BTreeMap<Location, Verified>,
     /// The offset below which each partition's records may be deleted.
     deletable: BTreeMap<Tp, i64>,
+    /// The highest local start offset that each replica was allowed to have.
+    allowed_starts: BTreeMap<(NodeId, Tp), i64>,
     /// Uploads have not always been on. A cleaner may then have used records that were not uploaded.
     pub was_switched: bool,
     /// The cluster was restored, and its metadata does not show that.
@@ -61,6 +64,7 @@ impl Uploads {
             bucket,
             manifests: BTreeMap::new(),
             deletable: BTreeMap::new(),
+            allowed_starts: BTreeMap::new(),
             was_switched: false,
             is_silent_copy: false,
             cloned_claims: BTreeSet::new(),
@@ -212,14 +216,18 @@ impl Uploads {
     }
 
     /// Checks that the replica has deleted or evicted only what it may. Records before `expired_ms` are past retention.
-    pub fn check_replica(&mut self, replica: &Partition, image: &Image, check: &Checker, expired_ms: i64) -> Checked {
+    pub fn check_replica(
+        &mut self,
+        (id, replica): (NodeId, &Partition),
+        image: &Image,
+        check: &Checker,
+        expired_ms: i64,
+    ) -> Checked {
         let tp = replica.key();
         let start = replica.log_start_offset();
         let local_start = replica.local_start_offset();
         let Some(history) = check.histories.get(&tp).filter(|history| !history.loss_allowed) else { return Ok(()) };
-        if image.partition_by_id(tp).is_none() {
-            return Ok(());
-        }
+        let Some(known) = image.partition_by_id(tp) else { return Ok(()) };
 
         let is_read_only = image.topic_by_id(&tp.0).is_some_and(|topic| topic.is_read_only());
         if !is_compacted(replica.topic()) && !is_read_only {
@@ -231,10 +239,17 @@ impl Uploads {
         let deletable = self.deletable(tp);
         let head = image.tiering().head(tp);
         let evictable = head.filter(|_| !is_service_state(replica.topic())).map_or(0, |head| head.end);
-        if start.max(head.map_or(0, |head| head.start)) > deletable || local_start > evictable.max(deletable) {
+        let lacks_records = start > deletable || local_start > evictable.max(deletable);
+
+        // A log can return with what it evicted before tiering was turned off. It must be replaced before it joins the ISR.
+        let allowed = self.allowed_starts.entry((id, tp)).or_default();
+        let is_outdated = local_start <= *allowed && !known.isr.contains(&id);
+        if head.is_some_and(|head| head.start > deletable) || (lacks_records && !is_outdated) {
             let text = format!("starts at {start}, its disk at {local_start}; {deletable} may be deleted; {head:?}");
             return Err(Violation::new(RETAINED, text));
         }
+
+        *allowed = local_start.max(*allowed);
         Ok(())
     }
 }

@@ -408,9 +408,10 @@ impl World {
             Err(ClientError::Unknown) => Ok(self.unknown(at)),
             Err(ClientError::Sequence | ClientError::Fenced) => {
                 let text = format!("producer {} at sequence {}: {tp:?}", producer.number, producer.sequence);
-                producer.abandon();
                 // A leader that lacks committed batches must refuse the ones that follow them.
-                if !self.check.is_loss_allowed(&tp) && !self.check.histories[&tp].had_incomplete_leader {
+                let is_excused = self.check.histories[&tp].may_refuse(producer.sending[0]);
+                producer.abandon();
+                if !is_excused {
                     return Err(Violation::new(ACCEPTED, text));
                 }
                 Ok(self.retry(at))

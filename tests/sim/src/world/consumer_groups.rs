@@ -139,10 +139,10 @@ impl World {
         Ok(())
     }
 
-    /// Whether every disk that held the records of this member's group was lost.
+    /// Whether the coordinator may lack records of this member's group.
     pub fn is_group_state_lost(&self, at: usize) -> bool {
         let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
-        topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, self.clients[at].partition)))
+        topic.is_some_and(|topic| self.check.may_be_incomplete(&(topic, self.clients[at].partition)))
     }
 
     pub fn serve_heartbeat(&mut self, id: NodeId, call: CallId, (number, mut request): (u64, ConsumerHeartbeat)) {

@@ -119,6 +119,9 @@ impl World {
             if self.mutation == Some(Mutation::NoEpochs) {
                 fetch.partitions.iter_mut().for_each(|p| p.last_fetched_epoch = -1);
             }
+            if self.mutation == Some(Mutation::HidesLogStart) {
+                fetch.partitions.iter_mut().for_each(|p| p.log_start = 0);
+            }
             let (leader, fetcher) = key;
             if self.trace.is_enabled() {
                 let positions: Vec<_> =

@@ -8,6 +8,7 @@ use millrace_groups::OFFSETS_TOPIC;
 use millrace_groups::types::{CommitPartition, CommitTopic, FetchTopic, OffsetCommit, OffsetFetch};
 use millrace_metadata::{ErrorCode, NodeId};
 
+use crate::checker::NO_REGRESSION;
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::rpc::{CallId, ClientError, OffsetRequest, Response};
@@ -49,7 +50,7 @@ impl OffsetBounds {
         let sent = self.sent.get(group).copied().unwrap_or(0);
         if offset < floor || offset > sent {
             let text = format!("{group}: fetched {offset}, but {floor} was committed and {sent} was sent");
-            return Err(Violation::new("committed group offsets never regress", text));
+            return Err(Violation::new(NO_REGRESSION, text));
         }
         let known = self.floor.entry(group.to_owned()).or_default();
         *known = (*known).max(offset);
@@ -127,7 +128,7 @@ impl World {
         }
         for (call, partition, result) in done {
             let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
-            let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));
+            let lost = topic.is_some_and(|topic| self.check.may_be_incomplete(&(topic, partition)));
             self.respond(call, Response::Group { lost, result });
         }
         // All brokers share one runtime, so the append may have happened during another broker's turn.

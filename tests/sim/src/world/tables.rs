@@ -154,9 +154,10 @@ fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violatio
     } else {
         replica.log().location().plog.index(last, 1).unwrap().pop().map_or(0, |batch| batch.base_offset)
     };
-    // Without uploads, the bucket keeps the values that a later tombstone deletes.
+    // Without uploads, the bucket keeps its last record, and the values that a later tombstone deletes.
     let head = replica.log().remote_head().filter(|_| replica.log().config().remote.is_copy_disabled);
-    let tail = head.map_or(tail, |head| tail.min(head.end));
+    let last_uploaded = |end| received.records.range(..end).next_back().map_or(end, |(offset, _)| *offset);
+    let tail = head.map_or(tail, |head| tail.min(last_uploaded(head.end)));
 
     match received.records.range(..tail).find(|(_, rec)| rec.is_tombstone) {
         Some((offset, _)) => Err(Violation::new(EXPIRES, format!("offset {offset} of {} remains", received.end))),

@@ -1,9 +1,12 @@
 //! Runs the brokers' tasks of tiered storage, carries their commands, and calls the checks of the bucket.
 
+use std::ops::Range;
+
 use futures::FutureExt;
 use millrace_metadata::config::RemoteConfig;
 use millrace_metadata::{Command, NodeId, Record, Reply};
 use millrace_replica::{Partition, Rebuild};
+use millrace_store::ReadSpec;
 use rand::Rng;
 
 use super::run_alone;
@@ -18,15 +21,13 @@ use crate::rpc::{Purpose, Rec, Request, Response};
 use crate::tiering::erasure::Garbage;
 use crate::tiering::lookups::{check_epochs, check_times};
 use crate::tiering::manifest::check_producers;
-use crate::tiering::uploads::{KEEPS_LOCAL, lease_sequence};
+use crate::tiering::uploads::{KEEPS_LOCAL, UPLOADED, lease_sequence};
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 20_000;
 const TIMEOUT_US: u64 = 1_000_000;
 /// Lookups by time go back this far.
 const LOOKUP_MS: i64 = 4_000;
-
-const UPLOADED: &str = "all stable records are uploaded";
 
 /// The settings of a tiered topic.
 pub fn topic_settings(plan: TieringPlan, mode: TieringMode) -> Vec<(&'static str, String)> {
@@ -40,6 +41,13 @@ pub fn topic_settings(plan: TieringPlan, mode: TieringMode) -> Vec<(&'static str
         ("local.retention.bytes", local(plan.local_retention_bytes).to_string()),
         ("remote.copy.lag.ms", plan.copy_lag_ms.to_string()),
     ]
+}
+
+/// Compaction leaves offsets without a batch.
+fn has_no_batch(replica: &Partition, offsets: Range<i64>) -> bool {
+    let spec = ReadSpec { from: offsets.start, until: offsets.end, max_bytes: 0, at_least_one: true, copy: false };
+    let is_local = offsets.start >= replica.local_start_offset();
+    offsets.is_empty() || (is_local && replica.log().read(spec).is_ok_and(|chunk| chunk.batches.is_empty()))
 }
 
 /// Shorter than the time for which a committed object stays reachable.
@@ -118,7 +126,7 @@ impl World {
         let (Some(manager), Some(uploads)) = (self.node(id).manager(), &mut self.uploads) else { return Ok(()) };
 
         for replica in manager.partitions() {
-            let checked = uploads.check_replica(&replica, self.controller.image(), &self.check, expired_ms);
+            let checked = uploads.check_replica((id, &replica), self.controller.image(), &self.check, expired_ms);
             checked.map_err(|violation| violation.on(id, &replica))?;
         }
         Ok(())
@@ -153,7 +161,7 @@ impl World {
                 let retention = RemoteConfig { is_enabled: true, ..config.remote }.local_retention(config.retention());
                 let local = replica.local_start_offset()..replica.log_end_offset();
                 let kept = node.inspect(|| replica.log().retained_from(local, retention, now_ms));
-                if kept.as_ref().is_ok_and(|kept| *kept < start) {
+                if kept.as_ref().is_ok_and(|kept| !node.inspect(|| has_no_batch(&replica, *kept..start))) {
                     let text = format!("it retains from {kept:?}, and the log now starts at {start}");
                     return Err(Violation::new(KEEPS_LOCAL, text).on(broker.id, &replica));
                 }
@@ -204,7 +212,8 @@ impl World {
 
             let stable = leader.last_stable_offset();
             let head = self.controller.image().tiering().head(tp);
-            let Some(head) = head.filter(|head| head.end >= stable) else {
+            let node = &self.nodes[id as usize - 1];
+            let Some(head) = head.filter(|head| node.inspect(|| has_no_batch(&leader, head.end..stable))) else {
                 return Err(Violation::new(UPLOADED, format!("stable to {stable}, but {head:?}")).on(id, &leader));
             };
 
