@@ -154,14 +154,16 @@ fn tiered_seeds() {
 fn tiered_seeds_that_turn_tiering_off() {
     let from = number("SIM_FROM").unwrap_or(TIERED_SEEDS);
     let mut removed_heads = 0;
+    let mut failures = Vec::new();
 
     for seed in from..from + number("SIM_TIERED_SEEDS").unwrap_or(TIERED_COUNT).div_ceil(4) {
         let plan = Plan::of(seed).with_tiering_turned_off();
         match run_plan(seed, plan, None, std::env::var_os("SIM_TRACE").is_some()) {
             Ok(stats) => removed_heads += stats.tiering.get(Count::RemovedHeads),
-            Err(failure) => panic!("{failure}"),
+            Err(failure) => failures.push(failure.to_string()),
         }
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(removed_heads > 0);
 }
 
