@@ -24,6 +24,17 @@ pub struct Leader<'a> {
     pub is_loss_allowed: bool,
 }
 
+impl Leader<'_> {
+    /// After a loss, what stands in for an evicted record may be from another history.
+    fn epoch_at(&self, offset: usize) -> i32 {
+        let evicted = self.partition.log_start_offset()..self.partition.local_start_offset();
+        if self.is_loss_allowed && evicted.contains(&(offset as i64)) {
+            return self.partition.log().epoch_of(offset as i64).unwrap();
+        }
+        self.records[offset].epoch
+    }
+}
+
 impl Reader {
     /// Reads up to the high watermark. Without `confirms`, it notices a truncation only while the log is shorter.
     pub fn follow(&mut self, leader: &Leader<'_>, confirms: bool) -> Result<(), Violation> {
@@ -42,7 +53,7 @@ impl Reader {
             self.epoch = epoch;
         }
 
-        self.read.extend((self.offset..end).map(|offset| (leader.records[offset].epoch, offset)));
+        self.read.extend((self.offset..end).map(|offset| (leader.epoch_at(offset), offset)));
         self.offset = end;
         Ok(())
     }
@@ -63,8 +74,9 @@ impl Reader {
     fn check_passed(&self, leader: &Leader<'_>) -> Result<(), Violation> {
         for offset in leader.partition.log_start_offset() as usize..self.offset {
             let record = leader.records[offset];
-            let was_lost = leader.is_loss_allowed && record.epoch < self.epoch;
-            if record != Rec::ABSENT && !was_lost && !self.read.contains(&(record.epoch, offset)) {
+            let epoch = leader.epoch_at(offset);
+            let was_lost = leader.is_loss_allowed && epoch < self.epoch;
+            if record != Rec::ABSENT && !was_lost && !self.read.contains(&(epoch, offset)) {
                 return Err(Violation::new(
                     SKIPS_NOTHING,
                     format!("{record:?} at {offset} after epoch {}", self.epoch),
