@@ -16,6 +16,8 @@ pub struct Reader {
     epoch: i32,
     /// The leader epoch and the offset of each record that it has read.
     read: BTreeSet<(i32, usize)>,
+    /// The log start offset of its last leader. A restore can bring back the records below it.
+    log_start: usize,
 }
 
 pub struct Leader<'a> {
@@ -54,6 +56,7 @@ impl Reader {
         }
 
         self.read.extend((self.offset..end).map(|offset| (leader.epoch_at(offset), offset)));
+        self.log_start = leader.partition.log_start_offset() as usize;
         self.offset = end;
         Ok(())
     }
@@ -75,7 +78,7 @@ impl Reader {
         for offset in leader.partition.log_start_offset() as usize..self.offset {
             let record = leader.records[offset];
             let epoch = leader.epoch_at(offset);
-            let was_lost = leader.is_loss_allowed && epoch < self.epoch;
+            let was_lost = leader.is_loss_allowed && (epoch < self.epoch || offset < self.log_start);
             if record != Rec::ABSENT && !was_lost && !self.read.contains(&(epoch, offset)) {
                 return Err(Violation::new(
                     SKIPS_NOTHING,

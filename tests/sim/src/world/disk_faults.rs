@@ -71,9 +71,11 @@ impl World {
             let replicas = node.manager().map(|manager| manager.partitions()).unwrap_or_default();
             for replica in replicas.iter().filter(|replica| node.is_damaged(replica)) {
                 let tp = replica.key();
+                // After a loss, the checker no longer knows which replicas are older copies.
+                let needed_end = if self.check.is_loss_allowed(&tp) { replica.high_watermark() } else { 0 };
                 let is_intact = |other: NodeId| {
                     let other = &self.nodes[other as usize - 1];
-                    other.replica(tp).is_none_or(|copy| !other.is_damaged(&copy))
+                    other.replica(tp).is_none_or(|copy| !other.is_damaged(&copy) && copy.log_end_offset() >= needed_end)
                 };
                 if !self.check.complete_members(tp).any(is_intact) {
                     self.trace.record(self.now, format_args!("broker {}: the files of {tp:?} are put back", node.id));
