@@ -625,6 +625,11 @@ impl Checker {
     }
 }
 
+/// After a loss, what stands in for a removed record may be from another history.
+fn epoch_decreases(earlier: &[Rec], next: &Rec, may_follow_gap: bool, history: &History) -> bool {
+    earlier.last().is_some_and(|last| last.epoch > next.epoch) && !(history.loss_allowed && may_follow_gap)
+}
+
 /// Reads newly appended records into the shadow log.
 fn read_new_records(
     partition: &Partition,
@@ -664,10 +669,8 @@ fn read_new_records(
                 if offset as usize != shadow.recs.len() {
                     return Err(format!("offset {offset} follows {}", shadow.recs.len()));
                 }
-                // After a loss, what stands in for a removed record may be from another history.
                 let may_follow_gap = offset as usize == log_start || is_compacted(partition.topic());
-                if shadow.recs.last().is_some_and(|r| r.epoch > rec.epoch) && !(history.loss_allowed && may_follow_gap)
-                {
+                if epoch_decreases(&shadow.recs, &rec, may_follow_gap, history) {
                     return Err(format!("epoch {} at {offset} follows a larger one", rec.epoch));
                 }
                 let known = history.written.entry((rec.epoch, offset as usize)).or_insert(rec).value;
@@ -685,4 +688,21 @@ fn read_new_records(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_epoch_is_excused_only_after_both_a_gap_and_a_loss() {
+        let rec = |epoch| Rec { epoch, ..Rec::ABSENT };
+
+        for (may_follow_gap, loss_allowed, is_detected) in
+            [(false, false, true), (true, false, true), (false, true, true), (true, true, false)]
+        {
+            let history = History { loss_allowed, ..History::default() };
+            assert_eq!(epoch_decreases(&[rec(2)], &rec(1), may_follow_gap, &history), is_detected);
+        }
+    }
 }
