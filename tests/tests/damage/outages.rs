@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest, TopicName};
-use millrace_tests::cluster::{Cluster, Plane};
+use millrace_tests::cluster::{Cluster, NewTopic, Plane};
 
 use super::histories::{TOPIC, expect_everywhere, plan, put, start, wait_for_isr};
 use super::{TIMEOUT, succeed};
@@ -84,6 +84,30 @@ fn a_replica_that_missed_a_deletion_repeats_it_before_it_leads() -> Result<()> {
     wait_for_isr(&mut cluster, &[1, 2])?;
     put(&cluster, &[("c", Some("1"))])?;
     expect_everywhere(&mut cluster, &[("c", "1")])
+}
+
+#[test]
+fn a_replica_in_the_isr_repeats_the_retention_that_it_missed() -> Result<()> {
+    let plan = plan().namespaces().set("log.initial.task.delay.ms", "0").set("log.retention.check.interval.ms", "100");
+    let mut cluster = start(&plan, &[1, 2], "delete", "1")?;
+    let assignment = vec![vec![1, 3]];
+    cluster.create(&NewTopic { name: "other", partitions: -1, replicas: -1, assignment, configs: Vec::new() })?;
+    Writer::idempotent(&cluster)?.write("other", 0, 0..1)?;
+    put(&cluster, &[("purged", Some("1"))])?;
+
+    cluster.cut(1, 2, Plane::All)?;
+    cluster.cut(2, 1, Plane::All)?;
+    succeed(&cluster, &["topic", "alter", TOPIC, "-c", "retention.ms=1", "--yes"])?;
+    cluster.wait("the deletion", TIMEOUT, |cluster| Ok((log_start(cluster, 1)? == 1).then_some(())))?;
+    succeed(&cluster, &["topic", "alter", TOPIC, "-c", "retention.ms=-1"])?;
+
+    // This waits until the controller has the deletions that broker 1 reports.
+    succeed(&cluster, &["topic", "trim", "other", "--before", "1", "--yes"])?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    cluster.kill9(1)?;
+
+    assert_eq!(log_start(&mut cluster, 2)?, 1);
+    Ok(())
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Reports where the local logs end while their partitions have no ISR, so that the most complete log is elected.
-//! While another log can take over, the leader reports its first append and its deletions. It always reports
-//! DeleteRecords, and the deletion of uploaded records.
+//! While another log can take over, the leader reports its first append. It always reports the deletion of replicated
+//! or uploaded records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

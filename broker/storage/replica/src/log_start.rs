@@ -1,6 +1,7 @@
 //! Advances a leader's log start offset: DeleteRecords and retention.
 //!
-//! With several replicas, DeleteRecords ends once the metadata has its offset, so every later leader repeats it.
+//! With several replicas, the leader reports each deletion to the controller, so that every later leader repeats it.
+//! DeleteRecords waits for that.
 //!
 //! A partition with uploaded records has its log start offset in the metadata. Its leader asks the controller for a new
 //! one, and deletes local records only once the metadata has it.
@@ -55,9 +56,6 @@ impl Partition {
         }
         let start = self.log_start_offset().max(to);
         self.request_start(start);
-        if trimmed.is_ok() && self.is_trim_unreported(&self.shared().image(), start) {
-            self.queue_start(start);
-        }
 
         trimmed.map(|()| start).map_err(|error| match error {
             ReadError::Storage(error) => DeleteRecordsError::Storage(error),
@@ -112,11 +110,15 @@ impl Partition {
 
     /// Also follows a local deletion, because the first upload may have begun meanwhile.
     fn request_start(&self, offset: i64) {
-        if self.log().remote_head().is_none_or(|head| head.start >= offset) {
-            return self.progress().log_start_moved();
+        let is_applied = self.log().remote_head().is_none_or(|head| head.start >= offset);
+        if is_applied {
+            self.progress().log_start_moved();
         }
 
-        self.queue_start(offset);
+        // Even a replica in the ISR can miss the deletion, and then lead under a longer retention.
+        if !is_applied || self.is_trim_unreported(&self.shared().image(), offset) {
+            self.queue_start(offset);
+        }
     }
 
     /// Deletes the records that a follower of the same history has deleted under an earlier leader, as by a shorter
@@ -177,11 +179,6 @@ impl Partition {
             return Ok(false);
         }
         self.advance_start(new_start)?;
-
-        // A replica that misses this may lead under a longer retention.
-        if !self.is_fully_replicated() && self.is_trim_unreported(&self.shared().image(), new_start) {
-            self.queue_start(new_start);
-        }
         Ok(true)
     }
 

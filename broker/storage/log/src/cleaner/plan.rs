@@ -143,7 +143,8 @@ impl PartitionLog {
             return Ok(None);
         }
 
-        // A truncation can reopen such a transaction. If it is then aborted, the values that it replaced must still exist.
+        // A truncation can reopen a transaction whose marker is not replicated. If that is then aborted, the values that
+        // it replaced must still exist.
         self.load()?;
         if self.try_state(|state, _| state.transactions.may_be_stable_early(high_watermark)) != Some(false) {
             return Ok(None);
