@@ -14,10 +14,11 @@ use crate::plan::{is_compacted, is_copy};
 use crate::position::{Leader, Reader};
 use crate::promises::{KEEPS_WRITTEN, Promises};
 use crate::rpc::{Rec, Tp};
-use crate::sequences;
+use crate::sequences::{self, Forgotten};
 
 pub const SURVIVES: &str = "durable records survive a restart";
 pub const ACCEPTED: &str = "an idempotent producer's sequence is always accepted";
+pub const COMMITTED: &str = "acknowledged records are committed";
 pub const NO_REGRESSION: &str = "committed group offsets never regress";
 pub const ELIGIBLE: &str = "ISR and ELR members have all committed records";
 pub const STAYS_ELIGIBLE: &str = "a takeover leaves the ISR eligible";
@@ -58,8 +59,7 @@ pub struct History {
     outage_began_ms: Option<i64>,
     /// An election has waited in vain for the complete replicas.
     had_incomplete_leader: bool,
-    /// The highest log start offset at which a replica has begun without the earlier records.
-    skipped_end: usize,
+    pub forgotten: Forgotten,
     pub promises: Promises,
     reader: Reader,
 }
@@ -69,7 +69,7 @@ impl History {
     pub fn may_refuse(&self, value: u64) -> bool {
         self.loss_allowed
             || self.had_incomplete_leader
-            || sequences::may_be_forgotten(&self.committed, self.skipped_end, value)
+            || sequences::may_be_forgotten(&self.committed, self.forgotten.skipped_end, value)
     }
 
     /// Stands in for a record that was deleted or compacted away.
@@ -312,13 +312,20 @@ impl Checker {
         }
 
         let history = self.histories.entry(tp).or_default();
+        // A move to another directory keeps the producers.
+        let dir_of = |location: Option<(DirId, PlogId)>| location.map(|(dir, _)| dir);
+        let is_moved =
+            shadow.boot == node.boot && shadow.location.is_some() && dir_of(shadow.location) != dir_of(location);
         if shadow.location != location {
             // The log was moved or is copied again. `eligible` checks that this loses nothing.
             *shadow = Shadow { location, ..Shadow::default() };
         }
         let start = partition.log_start_offset() as usize;
-        if start > shadow.recs.len() {
-            history.skipped_end = history.skipped_end.max(start);
+        if start > shadow.recs.len() && !is_moved {
+            history.forgotten.on_skip(node.id, start);
+        }
+        if partition.is_leader() {
+            history.forgotten.on_leader(node.id);
         }
         if shadow.boot != node.boot {
             history.promises.check_start(partition).map_err(|violation| violation.on(node.id, partition))?;
@@ -351,6 +358,7 @@ impl Checker {
                     return at("nothing committed is truncated", text);
                 }
             }
+            history.forgotten.on_truncation(node.id, shadow.recs.len() - end, bounds.log_start);
             shadow.recs.truncate(end);
             shadow.matched = shadow.matched.min(end);
         }
@@ -502,7 +510,7 @@ impl Checker {
             let found = history.committed.get(offset);
             if found.is_none_or(|r| !is_stored_as(*value, r)) {
                 let text = format!("{tp:?}: {value:x} at {offset} was acknowledged, committed is {found:?}");
-                return Err(Violation::new("acknowledged records are committed", text));
+                return Err(Violation::new(COMMITTED, text));
             }
         }
         Ok(())
@@ -620,7 +628,7 @@ impl Checker {
         let Some(history) = self.histories.get(tp).filter(|t| !t.loss_allowed) else {
             return Ok(());
         };
-        let checked = sequences::check(&history.committed, history.skipped_end);
+        let checked = sequences::check(&history.committed, history.forgotten.skipped_end);
         checked.map_err(|violation| Violation::new(violation.rule, format!("{tp:?}: {}", violation.text)))
     }
 }

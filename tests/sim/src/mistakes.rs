@@ -2,7 +2,7 @@
 
 use millrace_replica::ELECTION_WAIT_MS;
 
-use crate::checker::{ACCEPTED, ELIGIBLE, NO_REGRESSION, STAYS_ELIGIBLE, SURVIVES};
+use crate::checker::{ACCEPTED, COMMITTED, ELIGIBLE, NO_REGRESSION, STAYS_ELIGIBLE, SURVIVES};
 use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
@@ -75,6 +75,15 @@ fn every_mutation_is_detected() {
 #[test]
 fn every_transactional_mutation_breaks_its_rule() {
     assert_rules_break(TRANSACTIONAL_SEEDS, &TRANSACTIONAL);
+}
+
+/// The checker excuses only the producers of a coordinator that has lost records.
+#[test]
+fn an_early_acknowledgement_in_a_transaction_is_detected() {
+    assert_plan_breaks(TRANSACTIONAL_SEEDS, Mutation::AcknowledgesEarly, COMMITTED, |seed| Plan {
+        producers: 0,
+        ..Plan::of(seed)
+    });
 }
 
 #[test]
@@ -191,6 +200,18 @@ fn a_copy_without_a_comparison_is_detected() {
     assert_rule_breaks(LINK_SEEDS, Mutation::CopiesWithoutComparison, ledger::REPORTED, &[loss, pause]);
 }
 
+/// The checker excuses only a compacted copy whose copier has reported an unproven last batch.
+#[test]
+fn a_compacted_copy_without_a_comparison_is_detected() {
+    let loss = Planned { at_ms: 1_500, fault: Fault::ElectUnclean { node: 1, topic: 1, down_ms: 500 } };
+    let pause = Planned { at_ms: 1_950, fault: Fault::Link(LinkFault::Pause { ms: 1_500 }) };
+    assert_plan_breaks(LINK_SEEDS, Mutation::CopiesWithoutComparison, ledger::REPORTED, |seed| Plan {
+        faults: vec![loss.clone(), pause.clone()],
+        delete_retention_ms: 3_000,
+        ..Plan::of(seed)
+    });
+}
+
 #[test]
 fn a_copy_that_misses_tombstones_is_detected() {
     let pause = Planned { at_ms: 1_500, fault: Fault::Link(LinkFault::Pause { ms: 4_000 }) };
@@ -249,6 +270,9 @@ fn a_reissued_schema_id_is_detected() {
 #[test]
 fn a_position_without_an_epoch_is_detected() {
     assert_rules_break(160, &[(Mutation::KeepsBareOffsets, SKIPS_NOTHING)]);
+
+    let loss = Planned { at_ms: 1_500, fault: Fault::ElectUnclean { node: 1, topic: 0, down_ms: 500 } };
+    assert_rule_breaks(TIERED_SEEDS, Mutation::KeepsBareOffsets, SKIPS_NOTHING, &[loss]);
 }
 
 fn crash(at_ms: u64, node: i32, down_ms: u64) -> Planned {

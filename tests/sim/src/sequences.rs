@@ -5,10 +5,46 @@
 
 use std::collections::BTreeMap;
 
+use millrace_log::producer::WINDOW;
+use millrace_metadata::NodeId;
+
 use crate::invariants::Violation;
 use crate::rpc::{Rec, is_idempotent};
 
 const ONCE: &str = "idempotent records appear once and in order";
+
+/// The offsets below which the replicas of a partition need not know the producers.
+#[derive(Debug, Default)]
+pub struct Forgotten {
+    /// The log start offset at which each replica has begun without the earlier records.
+    skipped: BTreeMap<NodeId, usize>,
+    /// The highest of those among the replicas that have led since.
+    pub skipped_end: usize,
+    /// The local start offset at which each replica has truncated a whole window of batches.
+    truncated: BTreeMap<NodeId, i64>,
+}
+
+impl Forgotten {
+    pub fn on_skip(&mut self, node: NodeId, start: usize) {
+        self.skipped.insert(node, start);
+    }
+
+    pub fn on_leader(&mut self, node: NodeId) {
+        self.skipped_end = self.skipped_end.max(self.skipped.get(&node).copied().unwrap_or(0));
+    }
+
+    pub fn on_truncation(&mut self, node: NodeId, records: usize, local_start: i64) {
+        if records >= WINDOW {
+            self.truncated.insert(node, local_start);
+        }
+    }
+
+    /// A producer's batches below this offset had left the replica's window and its disk before a truncation. The
+    /// producer has sent five later ones, so it does not retry them, and [`check`] makes no exception for them.
+    pub fn truncated_end(&self, node: NodeId) -> i64 {
+        self.truncated.get(&node).copied().unwrap_or(0)
+    }
+}
 
 fn producer_of(value: u64) -> u64 {
     value >> 32
@@ -19,7 +55,7 @@ fn idempotent(committed: &[Rec]) -> impl Iterator<Item = (usize, u64)> {
     committed.iter().map(|rec| rec.value).enumerate().filter(|(_, value)| is_idempotent(*value))
 }
 
-/// Some replica never had the records below `skipped_end`.
+/// Some leader never had the records below `skipped_end`.
 pub fn check(committed: &[Rec], skipped_end: usize) -> Result<(), Violation> {
     let mut latest = BTreeMap::new();
     for (offset, value) in idempotent(committed) {
@@ -60,6 +96,17 @@ mod tests {
         ] {
             assert_eq!(check(&log(numbers), skipped_end).is_ok(), is_accepted, "{numbers:?} from {skipped_end}");
         }
+    }
+
+    #[test]
+    fn a_skip_counts_only_once_its_replica_leads() {
+        let mut forgotten = Forgotten::default();
+        forgotten.on_skip(2, 7);
+        forgotten.on_leader(1);
+        assert_eq!(forgotten.skipped_end, 0);
+
+        forgotten.on_leader(2);
+        assert_eq!(forgotten.skipped_end, 7);
     }
 
     #[test]

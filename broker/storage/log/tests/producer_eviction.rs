@@ -160,6 +160,27 @@ fn a_producer_is_forgotten_when_its_only_batch_is_truncated() {
     assert_eq!(node.send(batch((1, 0), 1)).unwrap(), (1, false));
 }
 
+/// With five requests in flight, a producer retries only the last five batches that it has sent.
+#[test]
+fn a_truncation_down_to_evicted_batches_keeps_those_that_can_be_retried() {
+    const SENT: i32 = 10;
+
+    for kept in SENT - 4..SENT {
+        let mut node = Node::new();
+        for sequence in 0..SENT {
+            node.send(batch((2, 0), sequence)).unwrap();
+        }
+        node.ingest();
+        node.log.set_log_start(kept.into()).unwrap();
+        node.log.truncate(kept.into()).unwrap();
+        node.crash();
+
+        for sequence in SENT - 5..SENT {
+            assert_eq!(node.send(batch((2, 0), sequence)).unwrap(), (sequence.into(), sequence < kept), "{kept} kept");
+        }
+    }
+}
+
 #[test]
 fn a_batch_is_no_duplicate_of_an_aborted_one_after_a_restart() {
     let mut node = Node::new();

@@ -58,6 +58,8 @@ pub struct Context {
     pub has_changed: Cell<bool>,
     /// With the source's partition, for the checker.
     pub failures: RefCell<Vec<(Tp, CopyFailure)>>,
+    /// The copies whose keys a promotion would have to compare, for the checker.
+    pub unproven: RefCell<Vec<Tp>>,
     pub stats: RefCell<LinkStats>,
     /// For the trace.
     pub notes: RefCell<Vec<String>>,

@@ -175,6 +175,10 @@ impl Copying {
         }
 
         self.cx.missing_markers.borrow_mut().insert(self.led.key(), self.copier.missing_marker());
+        if self.copier.has_unproven_tail() {
+            self.cx.unproven.borrow_mut().push(self.led.key());
+            self.copier.accept_unproven_tail();
+        }
 
         let after = self.led.log().bounds();
         if after != before || result.is_err() {

@@ -42,6 +42,7 @@ impl LinkTasks {
             tickets: Cell::default(),
             has_changed: Cell::default(),
             failures: RefCell::default(),
+            unproven: RefCell::default(),
             stats: RefCell::default(),
             notes: RefCell::default(),
         });

@@ -3,7 +3,7 @@
 pub mod acls;
 pub mod history;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::link::CopyState;
 use millrace_metadata::{Image, TopicId};
@@ -38,13 +38,15 @@ pub struct LinkLedger {
     verified: BTreeMap<Tp, usize>,
     /// For each copy, the committed ends of its source when its planned promotion began.
     required_ends: BTreeMap<TopicId, Vec<usize>>,
+    /// The partitions whose copier has reported that compaction left nothing to compare with the source.
+    pub unproven: BTreeSet<Tp>,
     pub stats: LinkStats,
 }
 
 impl LinkLedger {
     /// The ledger of a cluster that was restored from a backup.
     pub fn restored(original: LinkLedger) -> LinkLedger {
-        LinkLedger { source_starts: original.source_starts, ..LinkLedger::default() }
+        LinkLedger { source_starts: original.source_starts, unproven: original.unproven, ..LinkLedger::default() }
     }
 
     pub fn source_start(&self, source: Tp) -> i64 {

@@ -130,8 +130,14 @@ fn end_of(bytes: &Bytes) -> i64 {
     view(bytes).last_offset() + 1
 }
 
-/// Compares the producers of a replica that ends where `head` does. It need not know those without a retained batch.
-pub fn check_producers(objects: &Objects, head: &RemoteHead, replica: &Partition) -> Result<(), Violation> {
+/// Compares the producers of a replica that ends where `head` does. It need not know those without a retained batch, or
+/// without one from `known_from` on.
+pub fn check_producers(
+    objects: &Objects,
+    head: &RemoteHead,
+    replica: &Partition,
+    known_from: i64,
+) -> Result<(), Violation> {
     // The head of a follower can be so old that its objects are gone.
     let (Ok(state), Ok(producers)) = (finish(load_state(objects, head.root)), replica.log().producers()) else {
         return Ok(());
@@ -140,7 +146,8 @@ pub fn check_producers(objects: &Objects, head: &RemoteHead, replica: &Partition
 
     for (id, expected) in state.producers.iter().filter(|(_, producer)| producer.last_offset() >= head.start) {
         let found = producers.iter().find(|(other, _)| *other == id).map(|(_, found)| found);
-        if found.map(position) != Some(position(expected)) {
+        let is_forgotten = found.is_none() && expected.last_offset() < known_from;
+        if !is_forgotten && found.map(position) != Some(position(expected)) {
             return Err(Violation::new(PRODUCERS, format!("producer {id} is {found:?}, not {expected:?}")));
         }
     }

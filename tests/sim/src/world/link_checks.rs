@@ -93,10 +93,11 @@ impl World {
                 return Err(fail(format!("it has {offsets:?}, and its source {wanted:?}")));
             }
 
-            let hangs =
-                hangs || (self.check.is_loss_allowed(&source.key()) && self.reports_missing_marker(id, &leader));
+            let has_lossy_source = self.check.is_loss_allowed(&source.key());
+            let hangs = hangs || (has_lossy_source && self.reports_missing_marker(id, &leader));
+            let reports_doubt = has_lossy_source && self.link.unproven.contains(&leader.key());
             let has_hidden_loss = [&leader, &source].iter().any(|of| self.check.histories[&of.key()].has_hidden_loss);
-            if is_compacted(&topic.name) && (hangs || has_hidden_loss) {
+            if is_compacted(&topic.name) && (hangs || has_hidden_loss || reports_doubt) {
                 continue;
             }
 

@@ -68,6 +68,7 @@ impl World {
             self.trace.record(self.now, format_args!("broker {id}: link: {note}"));
         }
         self.link.stats += cx.stats.take();
+        self.link.unproven.extend(cx.unproven.take());
         for (source, failure) in cx.failures.take() {
             self.link.check_failure(source, &failure, self.controller.image(), &self.check)?;
         }

@@ -74,7 +74,7 @@ impl World {
         }
 
         for Rebuild { partition, head, .. } in cx.rebuilt.take() {
-            let checked = check_producers(&uploads.bucket.objects(), &head, &partition);
+            let checked = check_producers(&uploads.bucket.objects(), &head, &partition, 0);
             checked.map_err(|violation| violation.on(id, &partition))?;
         }
         if process.manager.leader_rebuilt().now_or_never().is_some() {
@@ -221,7 +221,8 @@ impl World {
             if is_complete && original(leader.topic()) == SHARED {
                 for id in leader.state().replicas.iter().copied() {
                     let replica = self.nodes[id as usize - 1].replica(tp).unwrap();
-                    let checked = check_producers(&uploads.bucket.objects(), head, &replica);
+                    let known_from = self.check.histories[&tp].forgotten.truncated_end(id);
+                    let checked = check_producers(&uploads.bucket.objects(), head, &replica, known_from);
                     checked.map_err(|violation| violation.on(id, &replica))?;
                 }
             }

@@ -157,8 +157,9 @@ impl World {
         let Some(partition) = self.local_partition(id, target) else {
             return self.respond(call, Response::Produced(Err(ClientError::Retry)));
         };
+        let is_early = origin == Origin::Client && self.mutation == Some(Mutation::AcknowledgesEarly);
         let cx = AppendCx {
-            acks: -1,
+            acks: if is_early { 1 } else { -1 },
             origin,
             api_version: i16::MAX,
             now_ms: self.now_ms(),
