@@ -29,6 +29,8 @@ pub struct Ownership {
     /// Members for which the protocol promises nothing, as in Kafka: a deposed coordinator answered them, or an
     /// abandoned heartbeat overtook a later one.
     unprotected: BTreeSet<String>,
+    /// The members with such a heartbeat.
+    reordered: BTreeSet<String>,
     /// The number of each member's latest heartbeat that reached a broker.
     arrived: BTreeMap<String, u64>,
     /// The broker that last answered each group as its coordinator.
@@ -45,7 +47,18 @@ impl Ownership {
         let latest = self.arrived.entry(member.to_owned()).or_default();
         if number <= std::mem::replace(latest, number.max(*latest)) {
             self.unprotected.insert(member.to_owned());
+            self.reordered.insert(member.to_owned());
         }
+    }
+
+    /// As in Kafka, an abandoned heartbeat can bring back an earlier subscription, which the member does not correct.
+    pub fn as_subscribed(&self, member: &GroupMember, group: Option<&ConsumerGroupDescription>) -> GroupMember {
+        let mut member = member.clone();
+        let known = group.and_then(|group| group.members.iter().find(|known| known.member_id == member.id));
+        if let Some(known) = known.filter(|_| self.reordered.contains(&member.id)) {
+            member.topics.clone_from(&known.topics);
+        }
+        member
     }
 
     pub fn claim(&mut self, group: &str, epoch: i32, partition: Partition, member: &str) -> Result<(), Violation> {
@@ -102,7 +115,7 @@ impl Ownership {
 /// The final check of one group: the coordinator and the running members agree on the current epoch's assignment, which
 /// gives each partition of a subscribed topic to one subscriber.
 pub fn check_converged(
-    members: &[&GroupMember],
+    members: &[GroupMember],
     group: Option<ConsumerGroupDescription>,
     image: &Image,
 ) -> Result<(), Violation> {

@@ -192,7 +192,9 @@ impl World {
             let node = self.nodes.iter().find(|node| Some(node.id) == leader).and_then(|node| node.process.as_ref());
             let described = node.and_then(|node| node.groups.coordinator.describe_consumer_group(group).ok());
             let running = members(&self.clients).filter(|member| member.group == *group && !member.has_stopped);
-            check_converged(&Vec::from_iter(running), described, image)?;
+            let running =
+                Vec::from_iter(running.map(|member| self.ownership.as_subscribed(member, described.as_ref())));
+            check_converged(&running, described, image)?;
         }
         Ok(())
     }
