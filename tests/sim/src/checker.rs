@@ -55,10 +55,8 @@ pub struct History {
     pub had_unclean_election: bool,
     /// Older copies replaced the last complete logs. The cluster cannot know that it has lost records.
     pub has_hidden_loss: bool,
-    /// The ISR became empty, and has had no complete member since.
-    is_in_outage: bool,
-    /// When the latest comparison of the logs began. Replicas wait only once, even if the ISR becomes empty again.
-    wait_began_ms: i64,
+    /// When the ISR became empty, until it has a complete member again.
+    outage_began_ms: Option<i64>,
     /// An election has waited in vain for the complete replicas.
     had_incomplete_leader: bool,
     pub forgotten: Forgotten,
@@ -210,19 +208,12 @@ impl Checker {
     fn allow_second_history(&mut self, was: &Image, tp: Tp, partition: &PartitionImage, now_ms: i64) {
         let history = self.histories.entry(tp).or_default();
         if partition.isr.is_empty() {
-            if !history.is_in_outage && was.replica_logs(tp).comparison.is_none() {
-                history.wait_began_ms = now_ms;
-            }
-            history.is_in_outage = true;
+            history.outage_began_ms.get_or_insert(now_ms);
             return;
         }
-        if !history.is_in_outage {
-            return;
-        }
-
-        let began_ms = history.wait_began_ms;
+        let Some(began_ms) = history.outage_began_ms else { return };
         if partition.isr.iter().any(|node| self.is_complete(*node, tp)) {
-            self.histories.entry(tp).or_default().is_in_outage = false;
+            self.histories.entry(tp).or_default().outage_began_ms = None;
             return;
         }
 
@@ -557,9 +548,9 @@ impl Checker {
 
     /// Whether the leader may serve less than what was committed.
     pub fn may_be_incomplete(&self, tp: &Tp) -> bool {
-        self.histories
-            .get(tp)
-            .is_some_and(|history| history.loss_allowed || (history.had_incomplete_leader && history.is_in_outage))
+        self.histories.get(tp).is_some_and(|history| {
+            history.loss_allowed || (history.had_incomplete_leader && history.outage_began_ms.is_some())
+        })
     }
 
     pub fn is_loss_allowed(&self, tp: &Tp) -> bool {

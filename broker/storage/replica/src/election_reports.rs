@@ -21,7 +21,7 @@ pub const ELECTION_WAIT_MS: i64 = 10_000;
 #[derive(Default)]
 pub struct ElectionReports {
     image: Arc<Image>,
-    /// The partitions whose logs are being compared, and since when, in monotonic ms.
+    /// The partitions whose logs are being compared, and when their latest election began, in monotonic ms.
     open: BTreeMap<PartitionKey, i64>,
     /// A leader waits for the controller to store a deletion.
     has_deletions: bool,
@@ -46,7 +46,11 @@ impl ElectionReports {
         for topic in changes.created.iter().chain(changes.changed.iter().map(|(_, now)| now)) {
             for key in (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)) {
                 if is_open(&image, key, node) {
-                    self.open.entry(key).or_insert(now_ms);
+                    let since_ms = self.open.entry(key).or_insert(now_ms);
+                    // That leader may have the only complete log.
+                    if has_lost_leader(&self.image, &image, key) {
+                        *since_ms = now_ms;
+                    }
                 }
             }
         }
@@ -68,6 +72,13 @@ fn is_open(image: &Image, key: PartitionKey, node: NodeId) -> bool {
     let Some(known) = image.partition_by_id(key) else { return false };
     let is_shared = known.replicas.len() > 1 && known.replicas.contains(&node);
     is_shared && (known.isr.is_empty() || image.replica_logs(key).comparison.is_some())
+}
+
+fn has_lost_leader(before: &Image, now: &Image, key: PartitionKey) -> bool {
+    let (Some(before), Some(now)) = (before.partition_by_id(key), now.partition_by_id(key)) else { return false };
+    // A leader that came and went between the images takes two epochs. A cancelled reassignment takes one.
+    let had_leader = before.has_leader() || now.leader_epoch.wrapping_sub(before.leader_epoch) >= 2;
+    had_leader && now.isr.is_empty()
 }
 
 impl ReplicaManager {

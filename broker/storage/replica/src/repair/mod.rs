@@ -30,6 +30,8 @@ struct PartitionRepair {
     needs_recopy: bool,
     is_withdrawn: bool,
     resigned_until_ms: i64,
+    /// The latest broker epoch among the ELR members for which this replica has resigned.
+    successor_epoch: Option<i64>,
 }
 
 impl PartitionRepair {
@@ -42,6 +44,7 @@ impl PartitionRepair {
             needs_recopy: false,
             is_withdrawn: false,
             resigned_until_ms: now_ms,
+            successor_epoch: None,
         }
     }
 
@@ -93,9 +96,15 @@ impl Repairs {
             }
 
             // The damage can keep followers out of the ISR. An ELR member has all committed records, so it can lead.
-            if repair.must_resign(replicas, key, now_ms) && has_running_elr_member(&image, known) {
+            // One that restarts meanwhile begins its wait again.
+            let successor_epoch = latest_elr_epoch(&image, known);
+            let is_resigned = now_ms < repair.resigned_until_ms && known.isr.is_empty();
+            let has_restarted = is_resigned && successor_epoch > repair.successor_epoch;
+            if has_restarted || (successor_epoch.is_some() && repair.must_resign(replicas, key, now_ms)) {
                 repair.resigned_until_ms = now_ms + RESIGNATION_MS;
+                repair.successor_epoch = successor_epoch;
             }
+
             let has_successor = known.isr.iter().any(|replica| *replica != replicas.node_id());
             repair.is_withdrawn = (has_successor && !repair.has_no_copy) || now_ms < repair.resigned_until_ms;
             self.0.insert(key, repair);
@@ -151,10 +160,11 @@ impl Repairs {
     }
 }
 
-fn has_running_elr_member(image: &Image, partition: &PartitionImage) -> bool {
-    partition.elr.iter().any(|node| {
-        image.broker(*node).is_some_and(|broker| broker.is_active()) && partition.dir_of(*node) != Some(DirId::LOST)
-    })
+/// The highest broker epoch of a running ELR member.
+fn latest_elr_epoch(image: &Image, partition: &PartitionImage) -> Option<i64> {
+    let online = partition.elr.iter().filter(|node| partition.dir_of(**node) != Some(DirId::LOST));
+    let brokers = online.filter_map(|node| image.broker(*node));
+    brokers.filter(|broker| broker.is_active()).map(|broker| broker.epoch).max()
 }
 
 fn find_damage(replicas: &ReplicaManager) -> BTreeMap<PartitionKey, Vec<DamagedExtent>> {
