@@ -358,7 +358,7 @@ impl Checker {
                     return at("nothing committed is truncated", text);
                 }
             }
-            history.forgotten.on_truncation(node.id, shadow.recs.len() - end, bounds.log_start);
+            history.forgotten.on_truncation(node.id, &shadow.recs[end..], bounds.log_start);
             shadow.recs.truncate(end);
             shadow.matched = shadow.matched.min(end);
         }

@@ -20,8 +20,8 @@ pub struct Forgotten {
     skipped: BTreeMap<NodeId, usize>,
     /// The highest of those among the replicas that have led since.
     pub skipped_end: usize,
-    /// The local start offset at which each replica has truncated a whole window of batches.
-    truncated: BTreeMap<NodeId, i64>,
+    /// The local start offset at which a replica has truncated at least a window's worth of one producer's records.
+    truncated: BTreeMap<(NodeId, u64), i64>,
 }
 
 impl Forgotten {
@@ -33,21 +33,35 @@ impl Forgotten {
         self.skipped_end = self.skipped_end.max(self.skipped.get(&node).copied().unwrap_or(0));
     }
 
-    pub fn on_truncation(&mut self, node: NodeId, records: usize, local_start: i64) {
-        if records >= WINDOW {
-            self.truncated.insert(node, local_start);
+    pub fn on_truncation(&mut self, node: NodeId, removed: &[Rec], local_start: i64) {
+        let mut counts = BTreeMap::new();
+        for producer in removed.iter().filter_map(sender) {
+            *counts.entry(producer).or_insert(0) += 1;
+        }
+
+        for (producer, _) in counts.into_iter().filter(|(_, count)| *count >= WINDOW) {
+            self.truncated.insert((node, producer), local_start);
         }
     }
 
-    /// A producer's batches below this offset had left the replica's window and its disk before a truncation. The
-    /// producer has sent five later ones, so it does not retry them, and [`check`] makes no exception for them.
-    pub fn truncated_end(&self, node: NodeId) -> i64 {
-        self.truncated.get(&node).copied().unwrap_or(0)
+    /// Whether the record at `offset` had left the replica's window and its disk before a truncation. Its producer has
+    /// sent five later ones, so it does not retry it, and [`check`] makes no exception for it.
+    pub fn is_truncated_away(&self, node: NodeId, committed: &[Rec], offset: i64) -> bool {
+        let producer = committed.get(offset as usize).and_then(sender);
+        producer.and_then(|producer| self.truncated.get(&(node, producer))).is_some_and(|start| offset < *start)
     }
 }
 
 fn producer_of(value: u64) -> u64 {
     value >> 32
+}
+
+/// Unlike [`producer_of`], it is the same for all transactions of a producer.
+fn sender(rec: &Rec) -> Option<u64> {
+    match rec.producer {
+        Some(producer) => Some(producer.id.cast_unsigned()),
+        None => is_idempotent(rec.value).then_some(rec.value & !u64::from(u32::MAX)),
+    }
 }
 
 /// The offset and value of each idempotent record.
@@ -107,6 +121,28 @@ mod tests {
 
         forgotten.on_leader(2);
         assert_eq!(forgotten.skipped_end, 7);
+    }
+
+    #[test]
+    fn a_truncation_excuses_only_the_evicted_records_of_a_producer_that_lost_its_whole_window() {
+        const SECOND: u64 = 1 << 32;
+        let committed = log(&[1, SECOND | 1, 2]);
+
+        for (removed, node, offset, is_excused) in [
+            (&[3, 4, 5, 6, 7], 1, 0, true),
+            (&[3, 4, 5, 6, 7], 2, 0, false),
+            (&[3, 4, 5, 6, 7], 1, 1, false),
+            (&[3, 4, 5, 6, 7], 1, 2, false),
+            (&[3, 4, 5, 6, SECOND | 2], 1, 0, false),
+        ] {
+            let mut forgotten = Forgotten::default();
+            forgotten.on_truncation(1, &log(removed), 2);
+            assert_eq!(
+                forgotten.is_truncated_away(node, &committed, offset),
+                is_excused,
+                "{removed:?} {node} {offset}"
+            );
+        }
     }
 
     #[test]

@@ -131,12 +131,12 @@ fn end_of(bytes: &Bytes) -> i64 {
 }
 
 /// Compares the producers of a replica that ends where `head` does. It need not know those without a retained batch, or
-/// without one from `known_from` on.
+/// those for whose last offset `may_lack` holds.
 pub fn check_producers(
     objects: &Objects,
     head: &RemoteHead,
     replica: &Partition,
-    known_from: i64,
+    may_lack: impl Fn(i64) -> bool,
 ) -> Result<(), Violation> {
     // The head of a follower can be so old that its objects are gone.
     let (Ok(state), Ok(producers)) = (finish(load_state(objects, head.root)), replica.log().producers()) else {
@@ -146,7 +146,7 @@ pub fn check_producers(
 
     for (id, expected) in state.producers.iter().filter(|(_, producer)| producer.last_offset() >= head.start) {
         let found = producers.iter().find(|(other, _)| *other == id).map(|(_, found)| found);
-        let is_forgotten = found.is_none() && expected.last_offset() < known_from;
+        let is_forgotten = found.is_none() && may_lack(expected.last_offset());
         if !is_forgotten && found.map(position) != Some(position(expected)) {
             return Err(Violation::new(PRODUCERS, format!("producer {id} is {found:?}, not {expected:?}")));
         }

@@ -74,7 +74,7 @@ impl World {
         }
 
         for Rebuild { partition, head, .. } in cx.rebuilt.take() {
-            let checked = check_producers(&uploads.bucket.objects(), &head, &partition, 0);
+            let checked = check_producers(&uploads.bucket.objects(), &head, &partition, |_| false);
             checked.map_err(|violation| violation.on(id, &partition))?;
         }
         if process.manager.leader_rebuilt().now_or_never().is_some() {
@@ -221,8 +221,9 @@ impl World {
             if is_complete && original(leader.topic()) == SHARED {
                 for id in leader.state().replicas.iter().copied() {
                     let replica = self.nodes[id as usize - 1].replica(tp).unwrap();
-                    let known_from = self.check.histories[&tp].forgotten.truncated_end(id);
-                    let checked = check_producers(&uploads.bucket.objects(), head, &replica, known_from);
+                    let history = &self.check.histories[&tp];
+                    let may_lack = |offset| history.forgotten.is_truncated_away(id, &history.committed, offset);
+                    let checked = check_producers(&uploads.bucket.objects(), head, &replica, may_lack);
                     checked.map_err(|violation| violation.on(id, &replica))?;
                 }
             }
