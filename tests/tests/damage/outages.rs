@@ -1,10 +1,13 @@
 //! Intact replicas that return after an election has stopped waiting for them, and deletions before a crash.
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest, TopicName};
 use millrace_tests::cluster::{Cluster, NewTopic, Plane};
+use millrace_tests::harness::program;
 
 use super::histories::{TOPIC, expect_everywhere, plan, put, start, wait_for_isr};
 use super::{TIMEOUT, succeed};
@@ -90,9 +93,6 @@ fn a_replica_that_missed_a_deletion_repeats_it_before_it_leads() -> Result<()> {
 fn a_replica_in_the_isr_repeats_the_retention_that_it_missed() -> Result<()> {
     let plan = plan().namespaces().set("log.initial.task.delay.ms", "0").set("log.retention.check.interval.ms", "100");
     let mut cluster = start(&plan, &[1, 2], "delete", "1")?;
-    let assignment = vec![vec![1, 3]];
-    cluster.create(&NewTopic { name: "other", partitions: -1, replicas: -1, assignment, configs: Vec::new() })?;
-    Writer::idempotent(&cluster)?.write("other", 0, 0..1)?;
     put(&cluster, &[("purged", Some("1"))])?;
 
     cluster.cut(1, 2, Plane::All)?;
@@ -100,14 +100,50 @@ fn a_replica_in_the_isr_repeats_the_retention_that_it_missed() -> Result<()> {
     succeed(&cluster, &["topic", "alter", TOPIC, "-c", "retention.ms=1", "--yes"])?;
     cluster.wait("the deletion", TIMEOUT, |cluster| Ok((log_start(cluster, 1)? == 1).then_some(())))?;
     succeed(&cluster, &["topic", "alter", TOPIC, "-c", "retention.ms=-1"])?;
-
-    // This waits until the controller has the deletions that broker 1 reports.
-    succeed(&cluster, &["topic", "trim", "other", "--before", "1", "--yes"])?;
     wait_for_isr(&mut cluster, &[1, 2])?;
     cluster.kill9(1)?;
 
     assert_eq!(log_start(&mut cluster, 2)?, 1);
     Ok(())
+}
+
+#[test]
+fn a_replaced_leader_does_not_apply_a_retention_that_was_raised_since() -> Result<()> {
+    const DAY_SECONDS: i64 = 86_400;
+    // The topic has the default retention of 7 days. Only broker 1 has these, which expire after 5 and 15.
+    const WITNESSES: [(&str, &str, i64); 2] = [("first", "432000000", 10), ("second", "1296000000", 20)];
+
+    let plan = plan().namespaces().clocks();
+    let plan = plan.set("log.initial.task.delay.ms", "0").set("log.retention.check.interval.ms", "100");
+    let mut cluster = start(&plan, &[1, 2], "delete", "1")?;
+    put(&cluster, &[("kept", Some("1"))])?;
+    for (name, retention_ms, _) in WITNESSES {
+        let configs = vec![("retention.ms", retention_ms)];
+        cluster.create(&NewTopic { name, partitions: -1, replicas: -1, assignment: vec![vec![1]], configs })?;
+        Writer::idempotent(&cluster)?.write(name, 0, 0..1)?;
+    }
+
+    for other in [2, cluster.controllers()[0]] {
+        cluster.cut(1, other, Plane::All)?;
+        cluster.cut(other, 1, Plane::All)?;
+    }
+    assert_eq!(log_start(&mut cluster, 2)?, 0);
+    let mut alter = Command::new(program("millrace"));
+    alter.args(["--bootstrap-server", &cluster.addr(2).to_string(), "topic", "alter", TOPIC, "-c", "retention.ms=-1"]);
+    ensure!(alter.output()?.status.success());
+
+    // By the second deletion, a whole retention check has run after the topic's former expiry.
+    for (name, _, days) in WITNESSES {
+        cluster.set_clock(1, days * DAY_SECONDS)?;
+        cluster.wait("a retention check", TIMEOUT, |cluster| {
+            Ok((cluster.connect(1)?.list_offset(name, 0, -2)? == (0, 1)).then_some(()))
+        })?;
+    }
+
+    cluster.reset_clocks()?;
+    cluster.heal()?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])
 }
 
 #[test]

@@ -10,6 +10,7 @@ use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION, PROVISIONAL_ELE
 use millrace_metadata::replica_logs::{Candidate, LogReport, LogStatus};
 use millrace_metadata::{Image, NodeId, diff};
 
+use crate::deletion_reports;
 use crate::error::CommitError;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -56,7 +57,7 @@ impl ElectionReports {
         }
         self.image = image.clone();
 
-        let mut reports = deletion_reports(replicas, &image);
+        let mut reports = deletion_reports::due(replicas, &image);
         self.has_deletions = !reports.is_empty();
         for ((topic, index), since_ms) in &self.open {
             let Ok(partition) = replicas.partition_by_id(topic, *index) else { continue };
@@ -107,39 +108,6 @@ impl Partition {
             changed.await;
         }
     }
-}
-
-/// The log start offsets that the metadata lacks. Blocks on disk.
-fn deletion_reports(replicas: &ReplicaManager, image: &Image) -> Vec<LogReport> {
-    let starts = &replicas.shared().pending.starts;
-    let requested = std::mem::take(&mut *starts.lock());
-    let mut reports = Vec::new();
-
-    for ((topic, index), start) in requested {
-        let Ok(partition) = replicas.partition_by_id(&topic, index) else { continue };
-        let leader_epoch = partition.leader_epoch();
-        if !partition.is_leader() || start > partition.high_watermark() {
-            continue;
-        }
-
-        let head = partition.log().remote_head();
-        // The start is a follower's, or the topic is no longer tiered.
-        if head.is_none() && partition.local_start_offset() < start {
-            let advanced = partition.advance_start(start);
-            if advanced.and_then(|()| partition.log_dir().store()?.sync_unless_full()).is_err() {
-                continue;
-            }
-            replicas.shared().image_changed.notify_waiters();
-        }
-
-        if head.is_some_and(|head| head.start < start) || partition.is_trim_unreported(image, start) {
-            let mut starts = starts.lock();
-            let waiting = starts.entry((topic, index)).or_default();
-            *waiting = start.max(*waiting);
-            reports.push(LogReport { topic, partition: index, leader_epoch, status: LogStatus::Trimmed { start } });
-        }
-    }
-    reports
 }
 
 fn is_start_unreported(image: &Image, key: PartitionKey, start: i64) -> bool {

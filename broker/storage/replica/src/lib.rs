@@ -12,6 +12,7 @@ mod conditional_append;
 mod conflicts;
 mod copied_retention;
 pub mod copy;
+mod deletion_reports;
 mod dir_moves;
 mod election_reports;
 mod error;

@@ -1,7 +1,8 @@
 //! Advances a leader's log start offset: DeleteRecords and retention.
 //!
 //! With several replicas, the leader reports each deletion to the controller, so that every later leader repeats it.
-//! DeleteRecords waits for that.
+//! DeleteRecords deletes first, and waits for that. Retention reports first, because a leader that was replaced may
+//! have outdated settings.
 //!
 //! A partition with uploaded records has its log start offset in the metadata. Its leader asks the controller for a new
 //! one, and deletes local records only once the metadata has it.
@@ -108,6 +109,20 @@ impl Partition {
         Ok(())
     }
 
+    /// As [`Partition::advance_start`], for retention. With several replicas or uploaded records, it waits for the
+    /// controller, unless only a deletion can free a full disk. Blocks on disk.
+    pub fn expire_below(&self, offset: i64) -> Result<(), StoreError> {
+        let is_unreported = self.is_trim_unreported(&self.shared().image(), offset);
+        if self.log().remote_head().is_none() && (!is_unreported || self.log_dir().store()?.is_full()) {
+            return self.advance_start(offset);
+        }
+
+        let expiry = LogPosition { epoch: self.leader_epoch(), end: offset };
+        self.shared().pending.expiries.lock().insert(self.key(), expiry);
+        self.shared().report_due.notify_one();
+        Ok(())
+    }
+
     /// Also follows a local deletion, because the first upload may have begun meanwhile.
     fn request_start(&self, offset: i64) {
         let is_applied = self.log().remote_head().is_none_or(|head| head.start >= offset);
@@ -115,7 +130,7 @@ impl Partition {
             self.progress().log_start_moved();
         }
 
-        // Even a replica in the ISR can miss the deletion, and then lead under a longer retention.
+        // Even a replica in the ISR can miss the deletion, and then lead.
         if !is_applied || self.is_trim_unreported(&self.shared().image(), offset) {
             self.queue_start(offset);
         }
@@ -178,7 +193,7 @@ impl Partition {
         if new_start <= self.log_start_offset() {
             return Ok(false);
         }
-        self.advance_start(new_start)?;
+        self.expire_below(new_start)?;
         Ok(true)
     }
 

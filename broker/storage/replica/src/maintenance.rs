@@ -39,7 +39,7 @@ impl Default for MaintenanceOptions {
 }
 
 impl ReplicaManager {
-    /// Applies retention to all partitions led here. Blocks on disk. Returns the number of logs that it shortened.
+    /// Applies retention to all partitions led here. Blocks on disk. Returns the number of logs with expired records.
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut shortened = 0;
         for partition in self.partitions().iter().filter(|p| p.failure().is_none()) {
@@ -59,8 +59,7 @@ impl ReplicaManager {
                     shortened += 1;
                     let topic = partition.topic();
                     let index = partition.index();
-                    let log_start = partition.log_start_offset();
-                    tracing::debug!(%topic, partition = index, log_start, "retention moved the log start");
+                    tracing::debug!(%topic, partition = index, "retention found expired records");
                 }
                 Ok(false) => {}
                 Err(StoreError::Closed) => {}
@@ -71,7 +70,7 @@ impl ReplicaManager {
         }
 
         if shortened > 0 {
-            tracing::info!(partitions = shortened, "retention removed old records");
+            tracing::info!(partitions = shortened, "retention found expired records");
         }
         shortened
     }

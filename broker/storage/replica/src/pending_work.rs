@@ -1,10 +1,11 @@
-//! What tiered replicas wait for: the bucket, or the controller.
+//! What replicas wait for: the bucket, or the controller.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 
 use millrace_log::{PartitionKey, RemoteState};
 use millrace_metadata::config::Retention;
+use millrace_metadata::replica_logs::LogPosition;
 use millrace_metadata::tiering::Location;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -65,6 +66,8 @@ pub(crate) struct PendingWork {
     pub seeds: Mutex<BTreeMap<PartitionKey, Seed>>,
     /// The log start offsets that leaders have yet to commit.
     pub starts: Mutex<BTreeMap<PartitionKey, i64>>,
+    /// The log start offsets that retention asks for, each with its leader epoch.
+    pub expiries: Mutex<BTreeMap<PartitionKey, LogPosition>>,
     /// The offsets that replicas have skipped by starting from the bucket, until the metadata has them. 0 withdraws one.
     pub skipped: Mutex<BTreeMap<PartitionKey, i64>>,
     /// Of the replicas that were evicting when tiering was turned off. The same change may have reset their settings.
@@ -88,6 +91,7 @@ impl PendingWork {
         self.rebuilds.lock().remove(key);
         self.seeds.lock().remove(key);
         self.starts.lock().remove(key);
+        self.expiries.lock().remove(key);
         self.skipped.lock().remove(key);
         self.last_retentions.lock().remove(key);
     }

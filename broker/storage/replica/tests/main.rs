@@ -7,6 +7,7 @@ mod common;
 mod concurrency;
 mod dirs;
 mod durability;
+mod election_reports;
 mod failover;
 mod fetchers;
 mod kept_logs;

@@ -107,7 +107,7 @@ pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Res
     }
     // The settings may have changed while the bucket was slow.
     if scan.new_start > head.start && partition.is_leader() && partition.retention() == retention {
-        partition.advance_start(scan.new_start)?;
+        partition.expire_below(scan.new_start)?;
     }
     scanned
 }
