@@ -15,6 +15,7 @@ from results import Result
 Stage = Callable[[], list[Result]]
 MAKE = ["make", "--no-print-directory"]
 UPGRADE = "test(/^upgrade::/)"
+FIRST_RELEASE = "4b90ad7"
 KUBERNETES = "test(/^kubernetes::/)"
 # The full tier's end-to-end tests by module. The part `rust-other` runs the rest.
 RUST_PARTS = {
@@ -36,7 +37,11 @@ def upgrade_from(release: str) -> list[Result]:
     if previous.returncode:
         return [failure(f"build of release {release}", previous.returncode)]
     os.environ["MILLRACE_PREVIOUS_BROKER"] = previous.stdout.strip()
-    return nextest("--workspace", "--ignore-default-filter", "-E", UPGRADE)
+    if not release.startswith(FIRST_RELEASE):
+        return nextest("--workspace", "--ignore-default-filter", "-E", UPGRADE)
+
+    results = nextest("--workspace", "--ignore-default-filter", "-E", f"{UPGRADE} - test(/::positions_/)")
+    return [*results, Result("own", "upgrade::full::positions_*", "skip", "0.1.0 has no AWS APIs")]
 
 
 def simulation() -> list[Result]:
