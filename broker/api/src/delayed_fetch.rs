@@ -1,6 +1,7 @@
 //! Reads the partitions of one fetch within its byte limits, and waits until `min_bytes` are available
 //! (`ReplicaManager.fetchMessages`, `DelayedFetch`).
 
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -232,6 +233,9 @@ impl std::fmt::Debug for Step {
         write!(f, "{} bytes up to offset {}", self.0.bytes(), self.0.last_offset())
     }
 }
+
+// A step only reads, so a panic leaves nothing half changed.
+impl RefUnwindSafe for Step {}
 
 impl DeferredBytes for Step {
     fn size(&self) -> usize {

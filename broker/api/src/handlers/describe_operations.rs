@@ -14,7 +14,14 @@ use millrace_wire::extensions::{
 
 use crate::{Cx, Response};
 
-pub async fn handle(cx: Cx, request: DescribeOperationsRequest) -> Response<DescribeOperationsResponse> {
+pub fn handle(
+    cx: Cx,
+    request: DescribeOperationsRequest,
+) -> impl Future<Output = Response<DescribeOperationsResponse>> + Send + 'static {
+    respond(cx, request)
+}
+
+async fn respond(cx: Cx, request: DescribeOperationsRequest) -> Response<DescribeOperationsResponse> {
     let image = cx.broker.image();
     let mut operations = match describe(&image, request.id) {
         Ok(operations) => operations,

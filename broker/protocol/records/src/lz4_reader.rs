@@ -22,6 +22,9 @@ thread_local! {
 
 struct Context(LZ4FDecompressionContext);
 
+// SAFETY: a shared reference gives no access to the context.
+unsafe impl Sync for Context {}
+
 impl Context {
     fn new() -> io::Result<Context> {
         let mut context = LZ4FDecompressionContext(ptr::null_mut());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 /// Bytes whose size is known in advance. Both reads return exactly [`DeferredBytes::size`] bytes.
-pub trait DeferredBytes: std::fmt::Debug + Send + Sync {
+pub trait DeferredBytes: std::fmt::Debug + Send + Sync + std::panic::RefUnwindSafe {
     fn size(&self) -> usize;
     /// The memory that it takes until it is read, in bytes.
     fn memory(&self) -> usize;

@@ -2,6 +2,7 @@
 //! its readers have finished.
 
 use std::collections::BTreeMap;
+use std::panic::RefUnwindSafe;
 
 use millrace_client::position::Position;
 use millrace_frontend::cluster::{Cluster, ClusterError, Route, put};
@@ -19,6 +20,9 @@ pub struct Boundaries {
     /// By partition: the last leader epoch in which its boundaries were intact.
     confirmed: Mutex<BTreeMap<i32, Option<i32>>>,
 }
+
+// The lock guards only a cache.
+impl RefUnwindSafe for Boundaries {}
 
 impl Boundaries {
     pub fn of(document: &Document) -> Boundaries {
