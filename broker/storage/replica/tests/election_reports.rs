@@ -22,7 +22,9 @@ fn logs(logs: ReplicaLogs) -> Record {
 }
 
 fn apply(broker: &mut TestBroker, records: &[Record]) {
-    records.iter().for_each(|record| broker.image.apply(record));
+    for record in records {
+        broker.image.apply(record);
+    }
     broker.image.index += 1;
     broker.apply();
 }
