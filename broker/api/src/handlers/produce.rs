@@ -464,7 +464,8 @@ impl PartitionAppend {
     /// Gives a batch that is out of order, because the one before it must be retried, that one's error.
     ///
     /// On OUT_OF_ORDER_SEQUENCE_NUMBER librdkafka bumps its epoch and resends all unacknowledged batches. Those that
-    /// were stored would be stored twice. For other clients, see [`needs_certain_gap`].
+    /// were stored would be stored twice. So it also gets one retry if another broker may have rejected the missing
+    /// batch. For other clients, see [`needs_certain_gap`].
     fn inherit_retriable_error(&mut self, cx: &Cx, is_transactional: bool) {
         let (Some(place), State::Done(Outcome { error: Some(error), .. })) = (self.place, &mut self.state) else {
             return;
@@ -477,6 +478,15 @@ impl PartitionAppend {
             && let Some(code) = RETRIABLE.into_iter().find(|code| code.code() == inherited)
         {
             *error = ProduceError::new(code);
+        }
+
+        // librdkafka does not count this error against its limit of retries.
+        let retry = ErrorCode::NotLeaderOrFollower;
+        if error.code == ErrorCode::OutOfOrderSequenceNumber
+            && is_librdkafka
+            && cx.conn.gaps.open_at(place, retry.code())
+        {
+            *error = ProduceError::new(retry);
         }
     }
 

@@ -3,8 +3,10 @@
 //! A producer has several batches in flight. If the log knows the producer, it rejects the batches after a rejected one
 //! as out of order. If it does not, it accepts any first sequence, and the rejected batch can never be appended.
 //! librdkafka even reports that batch as delivered, because it takes a later success as an acknowledgement of all
-//! earlier batches. A client switches brokers only after it has all responses, so per-connection state is enough.
-//! Apache Kafka has this check only for transactions (KAFKA-14920).
+//! earlier batches. Apache Kafka has this check only for transactions (KAFKA-14920).
+//!
+//! The state is per connection, because a client switches brokers only after it has all responses. librdkafka's thread
+//! for the new leader can still send a later batch before the thread for the old one has queued the rejected batch again.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
@@ -70,6 +72,21 @@ impl SequenceGaps {
         Some(gap.error)
     }
 
+    /// Records a batch that is out of order although this connection has rejected neither it nor one before it.
+    /// Returns `false`, and changes nothing, for any other batch or if too many partitions are tracked.
+    pub fn open_at(&self, batch: BatchSequence, error: i16) -> bool {
+        let mut gaps = self.0.lock();
+        let can_open = match gaps.get(&batch.partition) {
+            Some(gap) => batch != gap.first && !batch.follows(gap.first),
+            None => gaps.len() < MAX_PARTITIONS,
+        };
+
+        if can_open {
+            gaps.insert(batch.partition, Gap { first: batch, error, last: batch });
+        }
+        can_open
+    }
+
     /// Clears the gap if this batch has inherited its error, and the client has not resent the missing one first.
     pub fn close_if_resent(&self, batch: BatchSequence) {
         let mut gaps = self.0.lock();
@@ -128,6 +145,17 @@ mod tests {
     }
 
     #[test]
+    fn a_gap_opens_once_at_each_first_batch() {
+        let gaps = SequenceGaps::default();
+        assert!(gaps.open_at(batch(0, 7, 0, 12), 6));
+        assert_eq!(gaps.inherit_error(batch(0, 7, 0, 13)), Some(6));
+        assert!(!gaps.open_at(batch(0, 7, 0, 12), 6) && !gaps.open_at(batch(0, 7, 0, 13), 6));
+
+        assert!(gaps.open_at(batch(0, 7, 0, 11), 6), "an earlier batch");
+        assert!(gaps.open_at(batch(0, 7, 1, 11), 6), "another epoch");
+    }
+
+    #[test]
     fn sequences_wrap_around() {
         let gaps = SequenceGaps::default();
         gaps.on_rejected(batch(0, 7, 0, i32::MAX - 1), 19);
@@ -139,6 +167,7 @@ mod tests {
     fn tracked_partitions_are_bounded() {
         let gaps = SequenceGaps::default();
         (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.on_rejected(batch(partition, 7, 0, 0), 19));
+        assert!(!gaps.open_at(batch(-1, 7, 0, 5), 6), "its retry could not be recognized");
         assert_eq!(gaps.0.lock().len(), MAX_PARTITIONS);
     }
 }
