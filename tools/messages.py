@@ -41,16 +41,24 @@ OLDER_APIS = (
 )
 # ConsumerGroupPartitionMetadata is obsolete.
 RECORDS = re.compile(r"((Share|Streams|ConsumerGroup(?!Partition))\w*|GroupMetadata|OffsetCommit|TransactionLog)Key")
-# Millrace's tagged fields in Kafka's messages.
+# Millrace's tagged fields in Kafka's messages. A struct whose name several messages use is `Message.Struct`.
 EXTENSIONS = {
     "DescribeLogDirsResponse": [
         "clock: crate::extensions::BrokerClock as 20000",
         "faults: crate::extensions::BrokerFaults as 20001",
     ],
     "DescribedGroup": ["last_rebalance: crate::extensions::GroupRebalance as 20000"],
+    "ReadShareGroupStateResponse.PartitionResult": ["last_record_epoch: i32 as 20000 = -1"],
+    "ShareSnapshotValue": ["last_record_epoch: i32 as 10000 = -1"],
+    "ShareUpdateValue": ["last_record_epoch: i32 as 10000 = -1"],
     # Lets a producer retry across a change of coordinator.
     "TransactionLogValue": ["last_producer_epoch: i16 [1] as 10000 = -1"],
     "WritableTxnMarker": ["attempt: crate::extensions::MarkerAttempt as 20000"],
+    "WriteShareGroupStateRequest.PartitionData": [
+        "last_record_epoch: i32 as 20000 = -1",
+        "truncated_epoch: i32 as 20001 = -1",
+        "truncation_offset: i64 as 20002 = -1",
+    ],
 }
 # Tagged fields with a type from `broker/protocol/codec/src/tagged.rs`.
 FIELD_TYPES = {
@@ -131,23 +139,25 @@ def declare_field(struct: str, field: Definition, valid: tuple[int, int]) -> str
     return text if default in ("none", "null", "0", "false", "") else f"{text} = {default}"
 
 
-def declare_structs(name: str, fields: list[Definition], valid: tuple[int, int]) -> Iterator[str]:
-    lines = [*filter(None, (declare_field(name, field, valid) for field in fields)), *EXTENSIONS.get(name, [])]
+def declare_structs(message: str, name: str, fields: list[Definition], valid: tuple[int, int]) -> Iterator[str]:
+    extensions = EXTENSIONS.get(f"{message}.{name}", EXTENSIONS.get(name, []))
+    lines = [*filter(None, (declare_field(name, field, valid) for field in fields)), *extensions]
     reader = ""
     if name in UNTAGGED:
-        if any("tag" in field for field in fields) or name in EXTENSIONS:
+        if any("tag" in field for field in fields) or extensions:
             sys.exit(f"{name} has a tagged field: remove it from UNTAGGED")
         reader = " via read_untagged"
 
     yield f"        {name}{reader} {{\n" + "".join(f"            {line},\n" for line in lines) + "        }\n"
     for field in (field for field in fields if "fields" in field):
-        yield from declare_structs(field["type"].removeprefix("[]"), field["fields"], valid)
+        yield from declare_structs(message, field["type"].removeprefix("[]"), field["fields"], valid)
 
 
 def declare_module(message: Definition) -> str:
     valid = bounds(message["validVersions"])
     structs = [message, *message.get("commonStructs", [])]
-    body = "".join(text for struct in structs for text in declare_structs(struct["name"], struct["fields"], valid))
+    declared = (declare_structs(message["name"], struct["name"], struct["fields"], valid) for struct in structs)
+    body = "".join(text for texts in declared for text in texts)
     return f"\npub mod {snake(message['name'])} {{\n    millrace_schema::structure! {{\n{body}    }}\n}}\n"
 
 

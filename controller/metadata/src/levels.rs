@@ -64,3 +64,6 @@ pub const CONFIRMED_POSITIONS: i16 = 22;
 
 /// The [`MILLRACE_VERSION`] level at which an operation stores the throttles that it replaces.
 pub const SAVED_THROTTLES: i16 = 23;
+
+/// The [`MILLRACE_VERSION`] level at which the state of a share partition has the leader epoch of its last record.
+pub const SHARE_RECORD_EPOCHS: i16 = 24;

@@ -3,6 +3,7 @@
 mod dead_letters;
 mod fetches;
 mod tools;
+mod truncation;
 
 use std::time::Duration;
 

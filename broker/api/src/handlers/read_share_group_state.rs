@@ -25,7 +25,7 @@ fn convert(data: &PartitionData) -> Result<StateRequest, ErrorCode> {
 fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
     let result = |(partition, outcome): (i32, Outcome)| {
         let (error_code, error_message) = status(&outcome);
-        let ShareState { state_epoch, start_offset, batches, .. } =
+        let ShareState { state_epoch, start_offset, batches, last_record_epoch, .. } =
             outcome.unwrap_or(ShareState { start_offset: 0, ..ShareState::default() });
         let batches = batches.iter().map(|batch| StateBatch {
             first_offset: batch.first,
@@ -41,6 +41,7 @@ fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
             state_epoch,
             start_offset,
             state_batches: batches.collect(),
+            last_record_epoch,
         }
     };
 

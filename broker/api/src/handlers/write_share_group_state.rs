@@ -1,7 +1,7 @@
 //! WriteShareGroupState (KIP-932): a partition leader stores acknowledgements.
 
 use millrace_metadata::ErrorCode;
-use millrace_share::{ShareState, StateBatch, StateRequest};
+use millrace_share::{ShareState, StateBatch, StateRequest, Truncation};
 use millrace_wire::messages::write_share_group_state_request::PartitionData;
 use millrace_wire::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use millrace_wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
@@ -19,13 +19,21 @@ pub fn refuse(request: &WriteShareGroupStateRequest, _version: i16, error: Error
 }
 
 fn convert(data: &PartitionData) -> Result<StateRequest, ErrorCode> {
-    let PartitionData { state_epoch, leader_epoch, start_offset, delivery_complete_count, .. } = *data;
+    let PartitionData { state_epoch, leader_epoch, start_offset, delivery_complete_count, last_record_epoch, .. } =
+        *data;
     let batches = data
         .state_batches
         .iter()
         .map(|b| StateBatch::parse(b.first_offset, b.last_offset, b.delivery_state, b.delivery_count));
     let batches = batches.collect::<Result<_, _>>()?;
-    Ok(StateRequest::Write(ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches }))
+    let change =
+        ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches, last_record_epoch };
+
+    if data.truncated_epoch < 0 {
+        return Ok(StateRequest::Write(change));
+    }
+    let truncation = Truncation { epoch: data.truncated_epoch, end_offset: data.truncation_offset };
+    Ok(StateRequest::Truncate(truncation, change))
 }
 
 fn response(topics: Topics<Outcome>) -> WriteShareGroupStateResponse {

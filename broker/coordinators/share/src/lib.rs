@@ -18,4 +18,6 @@ pub use partition::{AcknowledgementBatch, Acquired, DeadLetters, Demand, Owner, 
 pub use range_map::Span;
 pub use rules::{OffsetReset, Rules};
 pub use sessions::{Closed, FINAL_EPOCH, INITIAL_EPOCH, SessionKey, SessionView, Sessions, TopicPartition};
-pub use state::{DeliveryState, ShareKey, ShareState, StateBatch, StateRequest, Stored, UNKNOWN_OFFSET};
+pub use state::{
+    DeliveryState, ShareKey, ShareState, StateBatch, StateRequest, Stored, Truncation, UNKNOWN_EPOCH, UNKNOWN_OFFSET,
+};

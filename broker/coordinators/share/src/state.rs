@@ -10,6 +10,8 @@ use crate::range_map::{MAX_OFFSET, Span};
 
 /// The start offset of a share partition that `share.auto.offset.reset` has not been applied to.
 pub const UNKNOWN_OFFSET: i64 = -1;
+/// The epoch of a record that is not known.
+pub const UNKNOWN_EPOCH: i32 = -1;
 
 /// Identifies a share partition. Its text form, `group:topic id:partition`, is the key in FindCoordinator.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -70,6 +72,10 @@ impl Stored {
         };
         (stage, self.delivery_count)
     }
+
+    fn is_finished(self) -> bool {
+        matches!(self.state, DeliveryState::Acknowledged | DeliveryState::Archived)
+    }
 }
 
 pub type StateBatch = Span<Stored>;
@@ -104,6 +110,8 @@ pub struct ShareState {
     /// The number of finished records after the start offset (KIP-1226).
     pub delivery_complete_count: i32,
     pub batches: Vec<StateBatch>,
+    /// The leader epoch of the record before [`ShareState::end_offset`]. It shows whether a log still has that record.
+    pub last_record_epoch: i32,
 }
 
 impl Default for ShareState {
@@ -115,6 +123,7 @@ impl Default for ShareState {
             start_offset: UNKNOWN_OFFSET,
             delivery_complete_count: -1,
             batches: Vec::new(),
+            last_record_epoch: UNKNOWN_EPOCH,
         }
     }
 }
@@ -124,6 +133,42 @@ impl ShareState {
     pub fn lag(&self, end_offset: i64) -> Option<i64> {
         let finished = self.start_offset.saturating_add(self.delivery_complete_count.max(0).into());
         (self.start_offset >= 0).then(|| end_offset.saturating_sub(finished).max(0))
+    }
+
+    /// The offset after the last record that is finished or has a batch.
+    pub fn end_offset(&self) -> i64 {
+        self.batches.iter().map(|batch| batch.last + 1).fold(self.start_offset, i64::max)
+    }
+
+    /// This state without the records from `end_offset` on. The epoch of its last record is unknown.
+    #[must_use]
+    pub fn truncated(&self, end_offset: i64) -> ShareState {
+        let kept = self.batches.iter().filter(|batch| batch.first < end_offset);
+        let batches = Vec::from_iter(kept.map(|batch| Span { last: batch.last.min(end_offset - 1), ..*batch }));
+        let finished: i64 = batches.iter().filter(|batch| batch.value.is_finished()).map(Span::count).sum();
+
+        ShareState {
+            start_offset: self.start_offset.min(end_offset),
+            delivery_complete_count: finished.try_into().unwrap_or(i32::MAX),
+            batches,
+            last_record_epoch: UNKNOWN_EPOCH,
+            ..*self
+        }
+    }
+}
+
+/// What a leader has found in its log: it has no record of `epoch` from `end_offset` on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Truncation {
+    pub epoch: i32,
+    pub end_offset: i64,
+}
+
+impl Truncation {
+    /// Whether `state` has records that the log has lost. Later records have other epochs, so this is false for good
+    /// once the state has been truncated.
+    pub fn applies_to(self, state: &ShareState) -> bool {
+        self.epoch >= 0 && self.epoch == state.last_record_epoch && (0..state.end_offset()).contains(&self.end_offset)
     }
 }
 
@@ -139,6 +184,8 @@ pub enum StateRequest {
         leader_epoch: i32,
     },
     Write(ShareState),
+    /// Forgets the records that the log has lost, and then writes.
+    Truncate(Truncation, ShareState),
     Delete,
     /// Reads the state without its batches.
     Summary,

@@ -10,6 +10,7 @@ use millrace_share::{AbortedTxn, Acquired, Demand, LogBatch, Owner, Rules, log_b
 use tokio::time::Instant;
 
 use crate::Broker;
+use crate::share::history::consumer_error;
 use crate::share::partitions::{Hosted, TURN_TIMEOUT_MS};
 
 /// A consumer allows 50 MB but takes 500 records, so a read is sized by the records of the previous one. These are the
@@ -174,8 +175,7 @@ impl Fetch<'_> {
                 waiter.fire();
                 return Ok(Delivered::default());
             }
-            Err(ReadError::Storage(_) | ReadError::Remote(_)) => return Err(ErrorCode::KafkaStorageError),
-            Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
+            Err(error) => return Err(consumer_error(error)),
         };
 
         let aborted = data.aborted.iter().map(|txn| AbortedTxn {

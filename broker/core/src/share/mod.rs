@@ -8,6 +8,7 @@
 mod dead_letters;
 pub mod fetch;
 pub mod group_state;
+mod history;
 pub mod partitions;
 mod persister;
 mod service;

@@ -6,6 +6,7 @@ use millrace_metadata::ErrorCode;
 use millrace_replica::{Isolation, OffsetQuery, OffsetSpec, ReadError};
 use millrace_share::{OffsetReset, SharePartition, ShareState, StateRequest};
 
+use super::history::{consumer_error, find_truncation, with_last_record_epoch};
 use super::{dead_letters, persister};
 use crate::Broker;
 use crate::share::partitions::Hosted;
@@ -62,6 +63,17 @@ async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
     }
 
     let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
+    if let Some(truncation) = find_truncation(hosted, &state).await? {
+        tracing::info!(
+            key = %hosted.key,
+            from = state.end_offset(),
+            to = truncation.end_offset,
+            "the log has lost records that the share group had received; moving its position back"
+        );
+        state = with_last_record_epoch(broker, hosted, state.truncated(truncation.end_offset)).await?;
+        call(broker, hosted, &StateRequest::Truncate(truncation, state.clone())).await?;
+    }
+
     let rules = broker.share_rules(&hosted.key.group);
     let is_new = state.start_offset < 0;
     if is_new {
@@ -89,8 +101,7 @@ async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> R
             // Every record is older.
             Ok(None) => spec = OffsetSpec::Latest,
             Err(ReadError::OffsetNotAvailable) => tokio::time::sleep(RETRY_BACKOFF).await,
-            Err(ReadError::Storage(_) | ReadError::Remote(_)) => return Err(ErrorCode::KafkaStorageError),
-            Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
+            Err(error) => return Err(consumer_error(error)),
         }
     }
 }
@@ -114,11 +125,16 @@ async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             continue;
         };
 
-        match call(broker, hosted, &StateRequest::Write(change)).await {
-            Ok(_) => hosted.confirm(version),
+        match store(broker, hosted, change).await {
+            Ok(()) => hosted.confirm(version),
             Err(error) => return error,
         }
     }
+}
+
+async fn store(broker: &Broker, hosted: &Hosted, change: ShareState) -> Result<(), ErrorCode> {
+    let change = with_last_record_epoch(broker, hosted, change).await?;
+    call(broker, hosted, &StateRequest::Write(change)).await.map(drop)
 }
 
 fn has_dead_letters(state: &SharePartition) -> bool {

@@ -1,7 +1,7 @@
 //! The requests from brokers to share coordinators, for one share partition each.
 
 use millrace_metadata::{ApiError, ErrorCode};
-use millrace_share::{ShareKey, ShareState, StateBatch, StateRequest};
+use millrace_share::{ShareKey, ShareState, StateBatch, StateRequest, Truncation};
 use millrace_wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
@@ -56,9 +56,18 @@ pub async fn send(
             }
             state.state_epoch = found.state_epoch;
             state.start_offset = found.start_offset;
+            state.last_record_epoch = found.last_record_epoch;
         }
         StateRequest::Write(ref change) => {
             exchange!(write::{WriteShareGroupStateRequest, WriteStateData}, written(partition, change));
+        }
+        StateRequest::Truncate(Truncation { epoch, end_offset }, ref change) => {
+            let data = write::PartitionData {
+                truncated_epoch: epoch,
+                truncation_offset: end_offset,
+                ..written(partition, change)
+            };
+            exchange!(write::{WriteShareGroupStateRequest, WriteStateData}, data);
         }
         StateRequest::Delete => {
             exchange!(delete::{DeleteShareGroupStateRequest, DeleteStateData}, delete::PartitionData { partition });
@@ -77,8 +86,9 @@ pub async fn send(
 }
 
 fn written(partition: i32, change: &ShareState) -> write::PartitionData {
-    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, ref batches } = *change;
-    let state_batches = batches.iter().map(|batch| write::StateBatch {
+    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, last_record_epoch, .. } =
+        *change;
+    let state_batches = change.batches.iter().map(|batch| write::StateBatch {
         first_offset: batch.first,
         last_offset: batch.last,
         delivery_state: batch.value.state as i8,
@@ -92,5 +102,7 @@ fn written(partition: i32, change: &ShareState) -> write::PartitionData {
         start_offset,
         delivery_complete_count,
         state_batches: state_batches.collect(),
+        last_record_epoch,
+        ..write::PartitionData::default()
     }
 }

@@ -91,6 +91,12 @@ impl Partition {
         }
     }
 
+    /// The leader epoch of the record at `offset`, or of the first record if that one is deleted. A follower's result
+    /// may belong to another history.
+    pub async fn epoch_of(&self, offset: i64) -> Result<i32, ReadError> {
+        Ok(self.with_epoch(offset).await?.leader_epoch)
+    }
+
     async fn load_state(&self) -> Result<(), ReadError> {
         let log = self.log().clone();
         run_blocking(move || Ok(log.load()?)).await

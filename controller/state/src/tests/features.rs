@@ -1,7 +1,7 @@
 //! Mixed-version clusters: new records are written only after every node supports them and the level is raised.
 
 use millrace_metadata::command::{FeatureChange, FeatureChangeKind};
-use millrace_metadata::features::{Feature, LEGACY_TABLE, MILLRACE_VERSION, SAVED_THROTTLES, TABLE, ranges};
+use millrace_metadata::features::{Feature, LEGACY_TABLE, MILLRACE_VERSION, SHARE_RECORD_EPOCHS, TABLE, ranges};
 use millrace_metadata::record::{BrokerRegistration, ControllerRegistration};
 use millrace_metadata::{ApiError, Command, DirId, ErrorCode, Image, NodeId, Record, Reply};
 
@@ -13,7 +13,7 @@ const NEXT: &[Feature] = &[
     Feature { name: "eligible.leader.replicas.version", min: 0, max: 1, default: 1 },
     Feature { name: "group.version", min: 0, max: 1, default: 1 },
     Feature { name: "metadata.version", min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: SAVED_THROTTLES + 1, default: 0 },
+    Feature { name: MILLRACE_VERSION, min: 0, max: SHARE_RECORD_EPOCHS + 1, default: 0 },
     Feature { name: "share.version", min: 0, max: 1, default: 1 },
     Feature { name: "streams.version", min: 0, max: 1, default: 1 },
     Feature { name: "transaction.version", min: 0, max: 2, default: 2 },
@@ -123,25 +123,25 @@ fn registration_stands_in_for_an_unreachable_controller() {
     cluster.defaults.features = NEXT;
     assert_eq!(broker(&mut cluster, 1, NEXT), None);
     cluster.quorum = vec![member(2, None)];
-    assert!(error_message(raise(&mut cluster, SAVED_THROTTLES + 1)).contains("Controller 2 did not report"));
+    assert!(error_message(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1)).contains("Controller 2 did not report"));
     register(&mut cluster, controller(2, TABLE));
     assert!(
-        error_message(raise(&mut cluster, SAVED_THROTTLES + 1))
-            .contains(&format!("Controller 2 supports levels 0 to {SAVED_THROTTLES}."))
+        error_message(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1))
+            .contains(&format!("Controller 2 supports levels 0 to {SHARE_RECORD_EPOCHS}."))
     );
     register(&mut cluster, controller(2, NEXT));
     // With a different directory id it is a different node.
     cluster.quorum[0].dir = DirId([9; 16]);
-    assert!(error_message(raise(&mut cluster, SAVED_THROTTLES + 1)).contains("Controller 2 did not report"));
+    assert!(error_message(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1)).contains("Controller 2 did not report"));
     cluster.quorum[0].dir = DirId([2; 16]);
     // A current report overrides the registration.
     cluster.quorum[0].reported = Some(ranges(TABLE));
     assert!(
-        error_message(raise(&mut cluster, SAVED_THROTTLES + 1))
-            .contains(&format!("Controller 2 supports levels 0 to {SAVED_THROTTLES}."))
+        error_message(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1))
+            .contains(&format!("Controller 2 supports levels 0 to {SHARE_RECORD_EPOCHS}."))
     );
     cluster.quorum[0].reported = None;
-    assert_eq!(raise(&mut cluster, SAVED_THROTTLES + 1), Ok(()));
+    assert_eq!(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1), Ok(()));
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn every_node_that_holds_a_level_back_is_named() {
     }
     cluster.quorum = vec![member(4, None)];
 
-    let message = error_message(raise(&mut cluster, SAVED_THROTTLES + 1));
+    let message = error_message(raise(&mut cluster, SHARE_RECORD_EPOCHS + 1));
     let named = ["Broker 1", "Broker 2", "Broker 3", "Controller 4"].map(|node| message.contains(node));
     assert_eq!(named, [true, false, true, true], "{message}");
 }

@@ -25,8 +25,18 @@ impl Entry {
         ShareState { batches: self.batches.spans().to_vec(), ..self.summary }
     }
 
+    /// As [`ShareState::end_offset`].
+    pub fn end_offset(&self) -> i64 {
+        let batches_end = self.batches.spans().last().map(|span| span.last + 1);
+        batches_end.into_iter().fold(self.summary.start_offset, i64::max)
+    }
+
     /// Only moves forward, so a write that is repeated or arrives late undoes nothing.
     pub fn update(&mut self, change: &ShareState) {
+        if (change.end_offset(), change.last_record_epoch) > (self.end_offset(), self.summary.last_record_epoch) {
+            self.summary.last_record_epoch = change.last_record_epoch;
+        }
+
         let summary = &mut self.summary;
         summary.leader_epoch = summary.leader_epoch.max(change.leader_epoch);
         if change.start_offset >= summary.start_offset || change.start_offset < 0 {

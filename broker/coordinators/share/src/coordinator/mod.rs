@@ -115,8 +115,7 @@ impl ShareCoordinator {
         for partition in self.0.runtime.get().into_iter().flat_map(Runtime::partitions) {
             let _ = partition.run(|shard, _, _| {
                 for (key, entry) in &shard.entries {
-                    let end = entry.batches.spans().last().map_or(entry.summary.start_offset, |span| span.last + 1);
-                    visit((key.topic, key.partition), end);
+                    visit((key.topic, key.partition), entry.end_offset());
                 }
             });
         }

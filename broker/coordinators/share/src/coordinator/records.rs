@@ -68,7 +68,8 @@ pub fn put(records: &mut Records, kind: Kind, key: &ShareKey, snapshot_epoch: i3
 }
 
 fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareState, wall_ms: i64) {
-    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches } = state;
+    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches, last_record_epoch } =
+        state;
     match kind {
         Kind::Snapshot => ShareSnapshotValue {
             snapshot_epoch,
@@ -79,13 +80,18 @@ fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareSta
             create_timestamp: wall_ms,
             write_timestamp: wall_ms,
             state_batches: batches!(to share_snapshot_value, batches),
+            last_record_epoch,
         }
         .encode(out),
-        Kind::Update => {
-            let state_batches = batches!(to share_update_value, batches);
-            ShareUpdateValue { snapshot_epoch, leader_epoch, start_offset, delivery_complete_count, state_batches }
-                .encode(out);
+        Kind::Update => ShareUpdateValue {
+            snapshot_epoch,
+            leader_epoch,
+            start_offset,
+            delivery_complete_count,
+            state_batches: batches!(to share_update_value, batches),
+            last_record_epoch,
         }
+        .encode(out),
     }
 }
 
@@ -116,6 +122,7 @@ pub fn decode_value(kind: Kind, bytes: Bytes) -> Result<Value, DecodeError> {
                 start_offset: $value.start_offset,
                 delivery_complete_count: $value.delivery_complete_count,
                 batches: batches!(from $value),
+                last_record_epoch: $value.last_record_epoch,
             })
         };
     }

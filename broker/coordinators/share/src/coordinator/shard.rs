@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 
 use super::entry::Entry;
 use super::records::{self, FIXED_BYTES, Kind, STATE_BATCH_BYTES};
-use crate::state::{ShareKey, ShareState, StateRequest, UNKNOWN_OFFSET};
+use crate::state::{ShareKey, ShareState, StateRequest, Truncation, UNKNOWN_EPOCH, UNKNOWN_OFFSET};
 
 /// An update repeats the changes since the snapshot. A new snapshot is written when they have more batches than this,
 /// or half as many as the state.
@@ -69,11 +69,14 @@ impl Shard {
                 let state = self.entry(key)?.state();
                 // Written even if the epoch is not new: the commit proves that no other coordinator has a later state.
                 if leader_epoch >= 0 {
-                    self.write(key, &ShareState { leader_epoch, batches: Vec::new(), ..state }, wall_ms, out)?;
+                    self.write(key, &ShareState { leader_epoch, batches: Vec::new(), ..state }, None, wall_ms, out)?;
                 }
                 return Ok(state);
             }
-            StateRequest::Write(ref change) => self.write(key, change, wall_ms, out)?,
+            StateRequest::Write(ref change) => self.write(key, change, None, wall_ms, out)?,
+            StateRequest::Truncate(truncation, ref change) => {
+                self.write(key, change, Some(truncation), wall_ms, out)?
+            }
             StateRequest::Delete => {
                 if self.entries.remove(key).is_some() {
                     records::delete(out, key);
@@ -122,6 +125,7 @@ impl Shard {
             start_offset: start_offset.max(UNKNOWN_OFFSET),
             delivery_complete_count: if start_offset < 0 { -1 } else { 0 },
             batches: Vec::new(),
+            last_record_epoch: UNKNOWN_EPOCH,
         };
 
         let snapshot_epoch = old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1));
@@ -130,7 +134,14 @@ impl Shard {
         Ok(())
     }
 
-    fn write(&mut self, key: &ShareKey, change: &ShareState, wall_ms: i64, out: &mut Records) -> Result<(), ApiError> {
+    fn write(
+        &mut self,
+        key: &ShareKey,
+        change: &ShareState,
+        truncation: Option<Truncation>,
+        wall_ms: i64,
+        out: &mut Records,
+    ) -> Result<(), ApiError> {
         let mut entry = self.entry(key)?.clone();
         if (0..entry.summary.leader_epoch).contains(&change.leader_epoch) {
             return Err(ErrorCode::FencedLeaderEpoch.into());
@@ -143,6 +154,11 @@ impl Shard {
             return Err(invalid("The state batches must be sorted by offset."));
         }
 
+        let truncation = truncation.filter(|truncation| truncation.applies_to(&entry.state()));
+        if let Some(truncation) = truncation {
+            entry = Entry::new(entry.snapshot_epoch, entry.state().truncated(truncation.end_offset));
+        }
+
         entry.update(change);
         let all = entry.batches.spans().len();
         let changed = entry.changes.spans().len();
@@ -151,7 +167,11 @@ impl Shard {
             return Err(ApiError::new(ErrorCode::MessageTooLarge, why));
         }
 
-        if entry.updates > self.settings.updates_per_snapshot || changed > MAX_REPEATED_BATCHES.min(all / 2 + 1) {
+        // The replay of an update cannot move back.
+        let needs_snapshot = truncation.is_some()
+            || entry.updates > self.settings.updates_per_snapshot
+            || changed > MAX_REPEATED_BATCHES.min(all / 2 + 1);
+        if needs_snapshot {
             entry = Entry::new(entry.snapshot_epoch.wrapping_add(1), entry.state());
             records::put(out, Kind::Snapshot, key, entry.snapshot_epoch, entry.state(), wall_ms);
         } else {

@@ -21,6 +21,7 @@ pub mod share_snapshot_value {
             create_timestamp: i64,
             write_timestamp: i64,
             state_batches: Vec<StateBatch>,
+            last_record_epoch: i32 as 10000 = -1,
         }
         StateBatch {
             first_offset: i64,

@@ -18,6 +18,7 @@ pub mod share_update_value {
             start_offset: i64,
             delivery_complete_count: i32 as 0 = -1,
             state_batches: Vec<StateBatch>,
+            last_record_epoch: i32 as 10000 = -1,
         }
         StateBatch {
             first_offset: i64,

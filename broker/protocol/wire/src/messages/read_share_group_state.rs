@@ -33,6 +33,7 @@ pub mod read_share_group_state_response {
             state_epoch: i32,
             start_offset: i64,
             state_batches: Vec<StateBatch>,
+            last_record_epoch: i32 as 20000 = -1,
         }
         StateBatch {
             first_offset: i64,

@@ -2,10 +2,10 @@
 
 use millrace_metadata::features::{
     BUCKET_LEASES, CONFIGURATIONS, CONFIRMED_POSITIONS, LINK_COMPARISONS, LINKS, LOCAL_STARTS, LOG_REPORTS,
-    ONE_HISTORY, SAVED_THROTTLES, WRITE_ONCE,
+    ONE_HISTORY, SAVED_THROTTLES, SHARE_RECORD_EPOCHS, WRITE_ONCE,
 };
 
-use super::usage::Uses::{self, Compaction, Links, MinIsr, Replication, Setting, Throttles};
+use super::usage::Uses::{self, Compaction, Links, MinIsr, Replication, Setting, ShareGroups, Throttles};
 
 const AUTHORIZER: Uses = Setting("authorizer.class.name");
 const AWS: Uses = Setting("aws.listeners");
@@ -73,6 +73,11 @@ pub const PROTECTIONS: &[Protection] = &[
         level: SAVED_THROTTLES,
         applies_to: &[Throttles],
         risk: "a drain or a rebalance deletes your replication throttles",
+    },
+    Protection {
+        level: SHARE_RECORD_EPOCHS,
+        applies_to: &[ShareGroups],
+        risk: "share groups skip new records after an unclean election",
     },
 ];
 

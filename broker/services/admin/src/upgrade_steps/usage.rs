@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use millrace_client::{Client, name_of};
+use millrace_metadata::names::SHARE_GROUP_STATE;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
 use crate::config_sources::{Source, settings};
@@ -25,6 +26,7 @@ pub enum Uses {
     /// In a topic that is not internal.
     Compaction,
     Links,
+    ShareGroups,
     /// A broker sets it, to a value other than `false` or none.
     Setting(&'static str),
     Throttles,
@@ -42,6 +44,7 @@ impl Usage {
         let topics = client.metadata(None).await?.topics;
         let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
         usage.add_if(Uses::Replication, partitions.any(|partition| partition.replica_nodes.len() > 1));
+        usage.add_if(Uses::ShareGroups, topics.iter().any(|topic| name_of(topic) == SHARE_GROUP_STATE));
 
         let names: Vec<String> = topics.iter().filter(|it| !it.is_internal).map(|it| name_of(it).to_owned()).collect();
         for names in names.chunks(TOPICS_PER_REQUEST) {

@@ -13,7 +13,7 @@ use millrace_metadata::{ErrorCode, Image, TopicId};
 use tokio::sync::watch;
 
 use super::shard::{CoordinatorSettings, Shard};
-use crate::state::{ShareKey, ShareState, StateBatch, StateRequest};
+use crate::state::{ShareKey, ShareState, StateBatch, StateRequest, Truncation};
 
 const TOPIC: TopicId = TopicId([7; 16]);
 
@@ -72,7 +72,49 @@ impl Harness {
 
 fn write(state_epoch: i32, leader_epoch: i32, accepted: impl IntoIterator<Item = i64>) -> StateRequest {
     let batches = accepted.into_iter().map(|offset| StateBatch::parse(offset, offset, 2, 1).unwrap()).collect();
-    StateRequest::Write(ShareState { state_epoch, leader_epoch, start_offset: 5, delivery_complete_count: 1, batches })
+    let change = ShareState { state_epoch, leader_epoch, start_offset: 5, batches, ..ShareState::default() };
+    StateRequest::Write(ShareState { delivery_complete_count: 1, ..change })
+}
+
+/// A change of leader 4 that accepts these ranges, of which the last ends with a record of `last_record_epoch`.
+fn accept(start_offset: i64, accepted: &[(i64, i64)], last_record_epoch: i32) -> ShareState {
+    let batches = accepted.iter().map(|(first, last)| StateBatch::parse(*first, *last, 2, 1).unwrap()).collect();
+    ShareState { state_epoch: 3, leader_epoch: 4, start_offset, batches, last_record_epoch, ..ShareState::default() }
+}
+
+#[test]
+fn the_epoch_is_that_of_the_last_record_in_any_order_of_writes() {
+    let mut h = Harness::new(500, 0);
+    for (change, epoch) in [
+        (accept(5, &[], -1), -1),
+        (accept(5, &[], 1), 1),
+        (accept(5, &[(20, 29)], 3), 3),
+        (accept(5, &[(10, 12)], 2), 3),
+        (accept(30, &[], -1), 3),
+        (accept(31, &[], -1), -1),
+    ] {
+        h.execute(StateRequest::Write(change.clone())).unwrap();
+        h.fail_over(h.log.len());
+        assert_eq!(h.state().unwrap().last_record_epoch, epoch, "{change:?}");
+    }
+}
+
+#[test]
+fn a_truncation_applies_once() {
+    for (end_offset, kept) in [(3, accept(3, &[], 1)), (8, accept(5, &[], 1)), (15, accept(5, &[(10, 14)], 1))] {
+        let mut h = Harness::new(500, 0);
+        h.execute(StateRequest::Write(accept(5, &[(10, 19), (25, 29)], 1))).unwrap();
+        let change = ShareState { last_record_epoch: 1, ..h.state().unwrap().truncated(end_offset) };
+        let truncate = StateRequest::Truncate(Truncation { epoch: 1, end_offset }, change);
+
+        h.execute(truncate.clone()).unwrap();
+        h.fail_over(h.log.len());
+        assert_eq!(ShareState { delivery_complete_count: -1, ..h.state().unwrap() }, kept);
+
+        h.execute(StateRequest::Write(accept(40, &[], 4))).unwrap();
+        h.execute(truncate).unwrap();
+        assert_eq!(h.state().map(|state| (state.start_offset, state.last_record_epoch)), Ok((40, 4)));
+    }
 }
 
 #[test]
@@ -148,4 +190,8 @@ fn the_stored_format_is_stable() {
     );
     let stored = Vec::from_iter(h.log.iter().map(|(key, value)| format!("{key:x} {:x}", value.as_ref().unwrap())));
     assert_eq!(stored, [format!("0000{key} {snapshot}"), format!("0001{key} {update}")]);
+
+    h.execute(StateRequest::Write(accept(7, &[], 2))).unwrap();
+    let last = format!("{:x}", h.log.last().unwrap().1.as_ref().unwrap());
+    assert!(last.ends_with("904e0400000002"), "tag 10000 has the epoch: {last}");
 }

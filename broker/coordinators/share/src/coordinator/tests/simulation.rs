@@ -1,12 +1,12 @@
 //! Seeded runs of consumers, a share partition and its coordinator. Leaders and coordinators fail, writes arrive late
-//! and twice, and the log is compacted and trimmed. The model has one entry per offset.
+//! and twice, and the log is compacted, trimmed and truncated. The model has one entry per offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rand::prelude::*;
 
 use super::Harness;
-use crate::{Demand, LogBatch, Owner, Rules, SharePartition, ShareState, Span, StateRequest};
+use crate::{Demand, LogBatch, Owner, Rules, SharePartition, ShareState, Span, StateRequest, Truncation};
 
 const SEEDS: u64 = 150;
 const STEPS: usize = 250;
@@ -21,9 +21,11 @@ struct World {
     leader_epoch: i32,
     log: Vec<LogBatch>,
     log_start: i64,
+    /// The first offset of each leader epoch in the log.
+    epoch_starts: BTreeMap<i32, i64>,
     now_ms: i64,
     /// Every write that was sent. Any of them may arrive again.
-    sent: Vec<ShareState>,
+    sent: Vec<StateRequest>,
     locks: BTreeMap<i64, (Owner, i64)>,
     /// Accepted offsets whose response waits for the next write, and those whose response was sent.
     unconfirmed: Vec<i64>,
@@ -59,6 +61,7 @@ impl World {
             leader_epoch: 0,
             log,
             log_start: 0,
+            epoch_starts: BTreeMap::from([(0, 0)]),
             now_ms: 0,
             sent,
             locks,
@@ -86,9 +89,10 @@ impl World {
                 .sent
                 .choose(&mut self.rng)
                 .into_iter()
-                .for_each(|late| drop(self.coordinator.execute(StateRequest::Write(late.clone())))),
+                .for_each(|late| drop(self.coordinator.execute(late.clone()))),
             91..94 => self.coordinator.fail_over(self.rng.random_range(0..=self.coordinator.log.len())),
-            94..97 => self.reload(),
+            94..96 => self.reload(),
+            96 => self.elect_unclean(),
             // The cleaner keeps the last batch.
             97..99 => drop(self.log.remove(self.rng.random_range(0..self.log.len() - 1))),
             _ => self.log_start += self.rng.random_range(0..5),
@@ -141,11 +145,22 @@ impl World {
     }
 
     fn write(&mut self) {
-        if let Some((_, change)) = self.leader.take_write() {
-            self.sent.push(change.clone());
-            self.coordinator.execute(StateRequest::Write(change)).unwrap();
+        if let Some(request) = self.take_write() {
+            self.coordinator.execute(request).unwrap();
         }
         self.accepted.extend(self.unconfirmed.drain(..));
+    }
+
+    fn take_write(&mut self) -> Option<StateRequest> {
+        let (_, change) = self.leader.take_write()?;
+        let request = StateRequest::Write(self.with_last_record_epoch(change));
+        self.sent.push(request.clone());
+        Some(request)
+    }
+
+    fn with_last_record_epoch(&self, state: ShareState) -> ShareState {
+        let found = self.epoch_starts.iter().rfind(|(_, start)| **start < state.end_offset());
+        ShareState { last_record_epoch: found.map_or(-1, |(epoch, _)| *epoch), ..state }
     }
 
     fn write_dead_letters(&mut self) {
@@ -164,10 +179,39 @@ impl World {
 
     /// Another leader takes over, or the same one loads again. Its last write is still in flight.
     fn reload(&mut self) {
-        self.sent.extend(self.leader.take_write().map(|(_, change)| change));
+        self.take_write();
         self.leader_epoch += self.rng.random_range(0..2);
-        let state = self.coordinator.execute(StateRequest::Read { leader_epoch: self.leader_epoch }).unwrap();
-        self.leader = SharePartition::load(&ShareState { leader_epoch: self.leader_epoch, ..state }, &self.rules);
+        self.load();
+    }
+
+    /// The new leader has other records from some offset on.
+    fn elect_unclean(&mut self) {
+        self.take_write();
+        self.leader_epoch += 1;
+
+        let lost_from = self.log.choose(&mut self.rng).unwrap().first.max(self.log_start);
+        self.epoch_starts.retain(|_, start| *start < lost_from);
+        self.epoch_starts.insert(self.leader_epoch, lost_from);
+        for offsets in [&mut self.accepted, &mut self.delivered, &mut self.dead_letters, &mut self.processed] {
+            offsets.retain(|offset| *offset < lost_from);
+        }
+        self.load();
+    }
+
+    fn load(&mut self) {
+        let stored = self.coordinator.execute(StateRequest::Read { leader_epoch: self.leader_epoch }).unwrap();
+        let mut state = ShareState { leader_epoch: self.leader_epoch, ..stored };
+
+        let epoch = state.last_record_epoch;
+        let end_offset = self.epoch_starts.range(epoch + 1..).next().map_or(i64::MAX, |(_, start)| *start);
+        let truncation = Truncation { epoch, end_offset };
+        if truncation.applies_to(&state) {
+            state = self.with_last_record_epoch(state.truncated(end_offset));
+            self.sent.push(StateRequest::Truncate(truncation, state.clone()));
+            self.coordinator.execute(StateRequest::Truncate(truncation, state.clone())).unwrap();
+        }
+
+        self.leader = SharePartition::load(&state, &self.rules);
         self.locks.clear();
         self.unconfirmed.clear();
     }
