@@ -43,6 +43,10 @@ pub enum StartError {
         "{dir}: the metadata is a copy from the controllers {stored}, which this node's settings do not name; to stay apart from them, list the current addresses of all controllers in controller.quorum.voters"
     )]
     MovedCopy { dir: String, stored: String },
+    #[error(
+        "{dir}: the metadata is a copy from controller {original}, which is running; to start a separate cluster, list only the copies' addresses in controller.quorum.voters; to move that controller, stop it first"
+    )]
+    OriginalRuns { dir: String, original: String },
 }
 
 impl From<StoreError> for StartError {

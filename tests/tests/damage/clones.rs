@@ -48,3 +48,55 @@ fn a_copy_of_several_controllers_needs_their_new_addresses() -> Result<()> {
     copy.start_all()?;
     copy.wait_in_sync("both", TIMEOUT)
 }
+
+/// Unlike `cp -a`, a volume snapshot keeps the birth times that these files hold.
+fn pass_for_volume_snapshot(copy: &Cluster) -> Result<()> {
+    for id in copy.controllers() {
+        for name in ["__cluster_metadata.origin", "__cluster_metadata.run"] {
+            std::fs::remove_file(copy.spec(id).data_dir().join(name))?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_copy_of_a_controller_does_not_start_beside_its_original() -> Result<()> {
+    let plan = small(Plan::combined(Peer::Millrace, 3)).dynamic();
+    let mut original = Cluster::start(&plan)?;
+    let mut copy = copy_of(&mut original, &plan)?;
+    pass_for_volume_snapshot(&copy)?;
+    original.start_all()?;
+
+    let address = |cluster: &Cluster, id| format!("{}:{}", cluster.spec(id).host, cluster.spec(id).controller_port);
+    let servers = [1, 2, 3].map(|id| address(&original, id)).join(",");
+    let voters = format!("1@{},2@{},3@{}", address(&original, 1), address(&original, 2), address(&copy, 3));
+    copy.spec_mut(2)?.settings.push(("controller.quorum.bootstrap.servers".to_owned(), servers));
+    copy.spec_mut(3)?.settings.push(("controller.quorum.voters".to_owned(), voters));
+
+    for id in copy.ids() {
+        let refusal = copy.start_failing(id, TIMEOUT)?;
+        assert!(refusal.contains(&format!("{id} at {}, which is running", address(&original, id))), "{refusal}");
+    }
+
+    // The message's remedy.
+    let voters = [1, 2, 3].map(|id| format!("{id}@{}", address(&copy, id))).join(",");
+    for id in copy.ids() {
+        copy.spec_mut(id)?.settings.push(("controller.quorum.voters".to_owned(), voters.clone()));
+    }
+    copy.start_all()?;
+    copy.create_topic("separate", 1, 3, &[])?;
+    original.create_topic("separate", 1, 3, &[])
+}
+
+#[test]
+fn the_broker_of_a_volume_snapshot_does_not_join_the_original() -> Result<()> {
+    let plan = small(Plan::split(Peer::Millrace, 1, 1)).dynamic();
+    let mut original = Cluster::start(&plan)?;
+    let mut copy = copy_of(&mut original, &plan)?;
+    pass_for_volume_snapshot(&copy)?;
+    original.start_all()?;
+
+    copy.start_all()?;
+    copy.create_topic("separate", 1, 1, &[])?;
+    original.create_topic("separate", 1, 1, &[])
+}

@@ -1,33 +1,112 @@
 //! Keeps a copy of a quorum away from its original. Both have the same ids, and the copy's log has the original's
 //! addresses. Only `controller.quorum.voters` overrides those.
+//!
+//! Copied files are recognized by their birth times. A volume snapshot is recognized only while its original runs.
 
+use std::io;
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
+use std::time::Duration;
 
 use millrace_kv::Kv;
 use millrace_metadata::VoterAddress;
+use openraft::EntryPayload;
 
 use crate::error::StartError;
 use crate::options::ControllerOptions;
-use crate::quorum::recovery::replay;
-use crate::raft::Peer;
+use crate::quorum::identify::{Address, identify};
+use crate::quorum::identity::{self, Identity};
+use crate::raft::log::Log;
 use crate::raft::log::origin::Origin;
+use crate::raft::{Peer, snapshot};
+
+/// The name of a node that has just started may not resolve yet.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The entry that `controller.quorum.voters` needs if the log is a copy of a single controller at another address.
 ///
 /// # Errors
-/// The log is a copy of several controllers at other addresses.
+/// The log is a copy of one of several controllers, and this node would contact their originals.
 pub async fn moved_voter(kv: Arc<dyn Kv>, options: &ControllerOptions) -> Result<Option<VoterAddress>, StartError> {
-    if !options.voters.is_empty() || !Origin::read(&options.dir, false).may_be_rolled_back() {
+    let has_copied_files = Origin::read(&options.dir, false).may_be_rolled_back();
+    if !has_copied_files && options.listener.is_none() {
         return Ok(None);
     }
 
-    let replayed = tokio::task::spawn_blocking(move || replay(&*kv)).await;
-    let replayed = replayed.map_err(|error| StartError::Raft(error.to_string()))?;
-    let (_, membership) = replayed
-        .map_err(|error| StartError::Unreadable { dir: options.dir.display().to_string(), what: error.to_string() })?;
+    let Some(identity) = identity::load(&*kv, options)? else { return Ok(None) };
+    let members = tokio::task::spawn_blocking(move || stored_members(&*kv)).await;
+    let members = members.map_err(|error| StartError::Raft(error.to_string()))?;
+    // Opening the log reports the error.
+    let Ok(members) = members else { return Ok(None) };
+    if has_other_voters(&members, options) {
+        return Ok(None);
+    }
 
-    let members = Vec::from_iter(membership.nodes().map(|(_, peer)| peer.clone()));
-    compare_addresses(&members, options)
+    let original = running_original(&members, &identity, options).await;
+    if let Some(original) = original.as_ref().filter(|_| members.len() > 1) {
+        return Err(StartError::OriginalRuns {
+            dir: options.dir.display().to_string(),
+            original: original.to_string(),
+        });
+    }
+
+    let is_copy = has_copied_files || original.is_some();
+    if is_copy && options.voters.is_empty() { compare_addresses(&members, options) } else { Ok(None) }
+}
+
+/// The members of the last configuration in the log. Blocks on the disk.
+fn stored_members(kv: &dyn Kv) -> io::Result<Vec<Peer>> {
+    let snapshot = snapshot::load_meta(kv)?;
+    let mut next = snapshot.as_ref().map_or(0, |(index, _)| index + 1);
+    let mut membership = snapshot.map(|(_, meta)| meta.last_membership.membership().clone()).unwrap_or_default();
+
+    loop {
+        let entries = Log::read_disk(kv, next, u64::MAX)?;
+        if entries.is_empty() {
+            return Ok(membership.nodes().map(|(_, peer)| peer.clone()).collect());
+        }
+
+        for entry in entries {
+            next = entry.log_id.index() + 1;
+            if let EntryPayload::Membership(changed) = entry.payload {
+                membership = changed;
+            }
+        }
+    }
+}
+
+/// Whether `controller.quorum.voters` is set, and names no stored address.
+fn has_other_voters(members: &[Peer], options: &ControllerOptions) -> bool {
+    let is_stored =
+        |voter: &VoterAddress| members.iter().any(|peer| peer.host == voter.host && peer.port == voter.port);
+    !options.voters.is_empty() && !options.voters.iter().any(is_stored)
+}
+
+/// This controller's stored address, if another process with its ids responds there.
+async fn running_original(members: &[Peer], identity: &Identity, options: &ControllerOptions) -> Option<Address> {
+    let is_own = |peer: &&Peer| peer.controller == identity.node_id && peer.dir == identity.dir;
+    let stored = members.iter().find(is_own).filter(|peer| peer.port != 0)?;
+
+    // This node does not serve its listener yet, so a request to it would only time out.
+    let listener = options.listener.as_ref()?.local_addr().ok()?;
+    let lookup = tokio::net::lookup_host((stored.host.as_str(), stored.port));
+    let mut resolved = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
+    if resolved.any(|address| accepts(listener, address)) {
+        return None;
+    }
+
+    let address = Address { node: Some(identity.node_id), host: stored.host.clone(), port: stored.port };
+    let found = identify(&options.address_book().dialer, &address).await.ok()?;
+    (found.dir == identity.dir).then_some(address)
+}
+
+/// Whether a connection to `address` arrives at `listener`.
+fn accepts(listener: SocketAddr, address: SocketAddr) -> bool {
+    if listener.ip().is_unspecified() {
+        // Only an address of this machine can be bound.
+        return listener.port() == address.port() && UdpSocket::bind((address.ip(), 0)).is_ok();
+    }
+    listener == address
 }
 
 fn compare_addresses(members: &[Peer], options: &ControllerOptions) -> Result<Option<VoterAddress>, StartError> {
@@ -68,6 +147,19 @@ mod tests {
             ..ControllerOptions::new(1, "memory")
         };
         compare_addresses(&members, &options)
+    }
+
+    #[test]
+    fn a_listener_accepts_its_own_address_or_any_of_this_machine() {
+        for (listener, address, expected) in [
+            ("127.0.0.1:9093", "127.0.0.1:9093", true),
+            ("127.0.0.1:9093", "127.0.0.2:9093", false),
+            ("0.0.0.0:9093", "127.0.0.2:9093", true),
+            ("0.0.0.0:9093", "127.0.0.1:9094", false),
+            ("0.0.0.0:9093", "192.0.2.77:9093", false),
+        ] {
+            assert_eq!(accepts(listener.parse().unwrap(), address.parse().unwrap()), expected, "{listener} {address}");
+        }
     }
 
     #[test]

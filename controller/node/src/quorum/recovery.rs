@@ -129,7 +129,7 @@ impl QuorumRecovery {
 }
 
 /// Applies the whole log. The lost majority may have committed entries that this controller knows only as appended.
-pub(super) fn replay(kv: &dyn Kv) -> io::Result<(Image, Membership)> {
+fn replay(kv: &dyn Kv) -> io::Result<(Image, Membership)> {
     let mut image = Image::default();
     let mut membership = Membership::default();
     let mut next = 0;

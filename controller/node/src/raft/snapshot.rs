@@ -9,7 +9,7 @@ use millrace_rpc::{decode, encode, encoded_len, pb, record_from_pb, record_to_pb
 use millrace_state::snapshot_records;
 
 use crate::raft::codec::{snapshot_meta_from_pb, snapshot_meta_to_pb, unreadable};
-use crate::raft::{Snapshot, keys};
+use crate::raft::{Snapshot, SnapshotMeta, keys};
 
 /// Records per chunk.
 const CHUNK_RECORDS: usize = 2000;
@@ -74,11 +74,20 @@ fn current(kv: &dyn Kv) -> io::Result<Option<pb::StoredSnapshot>> {
     row.map(|bytes| decode(&bytes).map_err(|e| unreadable("the snapshot", &e))).transpose()
 }
 
+fn meta_of(current: &pb::StoredSnapshot) -> io::Result<SnapshotMeta> {
+    let meta = current.meta.clone().ok_or(millrace_rpc::DecodeError::Unknown("snapshot meta"));
+    meta.and_then(snapshot_meta_from_pb).map_err(|e| unreadable("the snapshot", &e))
+}
+
+/// The index and the description of the current snapshot, without its records.
+pub fn load_meta(kv: &dyn Kv) -> io::Result<Option<(u64, SnapshotMeta)>> {
+    current(kv)?.map(|current| Ok((current.index, meta_of(&current)?))).transpose()
+}
+
 /// Loads the current snapshot.
 pub fn load(kv: &dyn Kv) -> io::Result<Option<Snapshot>> {
     let Some(current) = current(kv)? else { return Ok(None) };
-    let meta = current.meta.ok_or(millrace_rpc::DecodeError::Unknown("snapshot meta"));
-    let meta = meta.and_then(snapshot_meta_from_pb).map_err(|e| unreadable("the snapshot", &e))?;
+    let meta = meta_of(&current)?;
     let mut image = Image::at(current.index, current.term);
     for number in 0..current.chunks {
         let bytes = kv.get(&keys::chunk(current.index, number)).map_err(io::Error::other)?;
