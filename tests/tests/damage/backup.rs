@@ -152,5 +152,10 @@ fn unreadable_restored_metadata_stops_the_start() -> Result<()> {
     fs::create_dir_all(&dir)?;
     std::os::unix::fs::symlink("nowhere", dir.join("restored-metadata"))?;
     assert!(cluster.start_failing(1, TIMEOUT)?.contains("the owner of the restored files"));
+
+    // Like a file on a failing disk, a directory opens and then fails to be read.
+    fs::remove_file(dir.join("restored-metadata"))?;
+    fs::create_dir(dir.join("restored-metadata"))?;
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("restore it again"));
     Ok(())
 }

@@ -323,9 +323,15 @@ fn a_broker_from_another_backup_than_its_controller_does_not_start() -> Result<(
 
 #[test]
 fn a_restored_broker_does_not_join_an_empty_cluster_with_its_id() -> Result<()> {
+    restore_only_the_broker("topics", &["topic", "create", TOPIC])?;
+    restore_only_the_broker("quotas", &["quota", "set", "--user", "alice", "producer_byte_rate=1000000"])
+}
+
+/// `create` makes the backup's only content, which is of this `kind`.
+fn restore_only_the_broker(kind: &str, create: &[&str]) -> Result<()> {
     let plan = small(Plan::split(Peer::Millrace, 1, 1)).env("CLUSTER_ID", "MkU3OEVBNTcwNTJENDM2Qk");
     let mut cluster = Cluster::start(&plan)?;
-    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    succeed(&cluster, create)?;
     let backup = scratch(&cluster, 1, "backup").display().to_string();
     succeed(&cluster, &["backup", "create", &backup])?;
 
@@ -336,7 +342,10 @@ fn a_restored_broker_does_not_join_an_empty_cluster_with_its_id() -> Result<()> 
     succeed(&cluster, &["backup", "restore", &backup, &data(&cluster, 1)])?;
 
     cluster.spawn(101)?;
-    assert!(cluster.start_failing(1, TIMEOUT)?.contains("knows none of the restored topics"));
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains(&format!("knows none of the restored {kind}")));
+
+    std::fs::write(cluster.spec(1).data_dir().join("restored-metadata"), "damaged")?;
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("restore each from the same backup"));
     Ok(())
 }
 

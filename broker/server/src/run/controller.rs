@@ -13,8 +13,7 @@ use tokio::task::JoinSet;
 use super::controller_clients::ControllerClients;
 use super::endpoints::{self, ControllerTransport};
 use super::identity::{self, DataDirs};
-use super::stale_store::check_restored_topics;
-use super::{StartError, ballast, options, redundancy};
+use super::{StartError, ballast, options, redundancy, restored};
 use crate::http::HttpServer;
 use crate::metrics::{NodeSources, Scraper};
 use crate::telemetry::{Export, Identity};
@@ -49,7 +48,7 @@ pub async fn start(
     };
     let claimed =
         identity::claim(identity::configured_dirs(config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
-    let options = options::controller_options(config, &claimed, transport);
+    let options = options::controller_options(config, &claimed, transport, restored::read(config)?);
 
     // Reload certificates while waiting for the quorum too: a bad certificate may be what blocks it.
     let mut tasks = JoinSet::new();
@@ -59,7 +58,7 @@ pub async fn start(
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let image = link.images().borrow().clone();
-    check_restored_topics(config, &image)?;
+    restored::check_controller(config, &image)?;
     let data = claimed.format(link.cluster_id())?;
     live.update(&link.images().borrow().clone());
     endpoints::load_dynamic_tls(&tls, &live.current())?;

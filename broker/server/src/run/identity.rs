@@ -63,12 +63,6 @@ pub fn configured_dirs(config: &BrokerConfig) -> Vec<ConfiguredDir> {
     configured_dirs
 }
 
-/// The metadata that `millrace backup restore` has left. The command does not know which directory holds the metadata log.
-pub(super) fn restored_metadata(config: &BrokerConfig) -> Option<Vec<u8>> {
-    let mut dirs = std::iter::once(&config.metadata_dir).chain(config.log_dirs.iter().filter(|_| config.roles.broker));
-    dirs.find_map(|dir| std::fs::read(dir.join(RESTORED_METADATA)).ok())
-}
-
 fn is_same(a: &Path, b: &Path) -> bool {
     a == b || matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
 }
@@ -138,14 +132,6 @@ pub fn claim(
         let identity = read(&config_dir)?;
         if let Some(identity) = &identity {
             check_node(&config_dir, identity, node_id)?;
-        }
-
-        // A restore that ran as another user must not pass for a new, empty cluster.
-        let restored = config_dir.path.join(RESTORED_METADATA);
-        if let Some(error) = File::open(&restored).err().filter(|_| restored.symlink_metadata().is_ok()) {
-            let why =
-                format!("cannot be read ({error}); make the user that runs the node the owner of the restored files");
-            return Err(StartError::path(&restored, why));
         }
 
         if ballast::free_bytes(&config_dir.path).is_ok_and(|free| free < MIN_FREE_BYTES) {

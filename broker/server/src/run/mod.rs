@@ -20,6 +20,7 @@ pub mod program;
 mod readiness;
 mod rebuild;
 mod redundancy;
+mod restored;
 mod running;
 mod stale_store;
 pub mod start;

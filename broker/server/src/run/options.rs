@@ -28,7 +28,7 @@ use millrace_tasks::restarting;
 
 use super::endpoints::{self, ControllerTransport};
 use super::file_limit;
-use super::identity::{Claimed, restored_metadata};
+use super::identity::Claimed;
 
 /// The state of idempotent producers may use `memory.limit` divided by this.
 const PRODUCER_MEMORY_DIVISOR: u64 = 8;
@@ -155,6 +155,7 @@ pub fn controller_options(
     config: &BrokerConfig,
     claimed: &Claimed,
     transport: ControllerTransport,
+    restored: Option<Vec<u8>>,
 ) -> ControllerOptions {
     ControllerOptions {
         cluster_id: claimed.cluster_id.clone(),
@@ -177,7 +178,7 @@ pub fn controller_options(
         tls: transport.tls,
         sasl: transport.sasl,
         authorizer: transport.authorizer,
-        restored: restored_metadata(config).map(Arc::from),
+        restored: restored.map(Arc::from),
         fetch_timeout_ms: config.quorum_fetch_timeout_ms,
         broker_session_timeout_ms: i64::from(config.session_timeout_ms),
         periodic_tasks: PeriodicTaskOptions {

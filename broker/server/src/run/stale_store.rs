@@ -1,16 +1,12 @@
 //! Compares each store with the metadata at startup, to detect that either was replaced by an older copy.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millrace_config::BrokerConfig;
-use millrace_controller::import_metadata;
-use millrace_metadata::{DirId, Image, IncarnationId, NodeId, Record};
+use millrace_metadata::{DirId, Image, IncarnationId, NodeId};
 use millrace_store::{Registration, RocksLogStore};
 use tokio::sync::watch;
 
 use super::StartError;
-use super::identity::restored_metadata;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Older {
@@ -33,45 +29,6 @@ pub fn compare(stored: Registration, node: NodeId, dir: DirId, image: &Image) ->
     } else {
         stored.confirmed.then_some(Older::Metadata)
     }
-}
-
-/// Fails if this broker was just restored from another backup than the controllers.
-pub fn check_same_backup(config: &BrokerConfig, image: &Image) -> Result<(), StartError> {
-    let Some(broker) = image.broker(config.node_id) else { return Ok(()) };
-    if Registration::short_id(broker.incarnation.0) != Registration::RESTORED.incarnation {
-        return Ok(());
-    }
-
-    let restored = restored_metadata(config).unwrap_or_default();
-    for record in import_metadata(&restored).unwrap_or_default() {
-        if let Record::RegisterBroker { registration, .. } = record
-            && registration.incarnation != broker.incarnation
-        {
-            let why = "it was restored from another backup than the active controller. Stop all nodes, empty their directories and restore each from the same backup";
-            return Err(StartError::path(&config.metadata_dir, why.to_owned()));
-        }
-    }
-    Ok(())
-}
-
-/// Fails if this node was just restored, and a controller that was not has begun an empty cluster with the same id.
-pub fn check_restored_topics(config: &BrokerConfig, image: &Image) -> Result<(), StartError> {
-    let Some(restored) = restored_metadata(config) else { return Ok(()) };
-
-    let mut topics = BTreeSet::new();
-    for record in import_metadata(&restored).unwrap_or_default() {
-        if let Record::Topic { id, .. } = record {
-            topics.insert(id);
-        }
-    }
-
-    let has_topic = topics.iter().any(|id| image.topic_by_id(id).is_some());
-    if topics.is_empty() || has_topic || image.deleted_topics().any(|id| topics.contains(id)) {
-        return Ok(());
-    }
-
-    let why = "it was restored, but the active controller knows none of the restored topics. Stop all nodes, empty their directories and restore each from the same backup, including every controller";
-    Err(StartError::path(&config.metadata_dir, why.to_owned()))
 }
 
 /// Records this run's registration in its stores.
@@ -108,6 +65,7 @@ impl Recorder {
 
 #[cfg(test)]
 mod tests {
+    use millrace_metadata::Record;
     use millrace_metadata::record::BrokerRegistration;
 
     use super::*;

@@ -48,10 +48,10 @@ use super::rebuild::Rebuild;
 use super::redundancy::BrokerRedundancy;
 pub use super::running::Running;
 use super::running::{PROGRAM, metadata_log_failure};
-use super::stale_store::{Recorder, check_restored_topics, check_same_backup};
+use super::stale_store::Recorder;
 use super::stores::{self, Opened};
 use super::tasks::{Tasks, follow_access_keys, start_links, start_storage_tasks, start_tiering};
-use super::{StartError, options};
+use super::{StartError, options, restored};
 use crate::http::HttpServer;
 use crate::metrics::{NodeSources, RunningBroker, Scraper};
 use crate::revisions;
@@ -153,8 +153,10 @@ async fn connect_controllers(
     transport: ControllerTransport,
 ) -> Result<ControllerLink, StartError> {
     let part = |error: &dyn std::fmt::Display| StartError::part("controller", error);
+    // A broker also reads it now, so that it does not wait for the controllers only to fail.
+    let restored = restored::read(config)?;
     if config.roles.controller {
-        let starting = Controller::start(options::controller_options(config, claimed, transport));
+        let starting = Controller::start(options::controller_options(config, claimed, transport, restored));
         let controller = tokio::spawn(starting).await.map_err(|error| part(&error))?;
         return Ok(ControllerLink::local(controller.map_err(|error| part(&error))?));
     }
@@ -196,8 +198,7 @@ async fn open_components(
     // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
     stores::check_new(&claimed.dirs, &attempts)?;
     let image = controller.images().borrow().clone();
-    check_same_backup(&config, &image)?;
-    check_restored_topics(&config, &image)?;
+    restored::check_controller(&config, &image)?;
     let mut data = claimed.format(controller.cluster_id())?;
     let Opened { dirs, clean, recorder, rebuild } = tokio::select! {
         opened = stores::recover(attempts, &mut data, &controller, &config) => opened?,
