@@ -33,8 +33,11 @@ pub fn is_internal(name: &str) -> bool {
 /// Whether a service of the cluster loads its state from the topic. Such a topic is uploaded for restores, and is never
 /// evicted.
 pub fn is_service_state(name: &str) -> bool {
-    is_internal(name) || name == SCHEMAS
+    SERVICE_STATE.contains(&name)
 }
+
+/// The topics for which [`is_service_state`] holds.
+pub const SERVICE_STATE: [&str; 5] = [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE, LEASE_TABLES, SCHEMAS];
 
 /// Whether a service of the cluster uses the name, for a topic or in ACLs. No stream may take it.
 pub fn is_reserved(name: &str) -> bool {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use millrace_metadata::link::{CopyState, TopicCopy};
 use millrace_metadata::maintenance::MAINTENANCE_BROKERS;
+use millrace_metadata::names::is_service_state;
 use millrace_metadata::record::{ConfigChange, Nodes, ResourceKind};
 use millrace_metadata::tiering::{BucketClaim, REMOTE_STORAGE_ENABLE};
 use millrace_metadata::{ConfigResource, DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId};
@@ -113,6 +114,8 @@ impl Restore<'_> {
             last_known_elr: if elr_enabled(self.image) { first.clone() } else { Nodes::new() },
             isr: first,
             leader: NO_NODE,
+            // Without ELR, its election is not unclean.
+            recovering: is_service_state(topic),
             leader_epoch: old.leader_epoch,
             partition_epoch: old.partition_epoch,
             ..PartitionImage::default()

@@ -14,7 +14,7 @@ use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, Reso
 use crate::election::sweep_topics;
 use crate::service_topics::{POLICY, check_policy};
 use crate::validation::{distinct, invalid_request, limit_reached};
-use crate::{Defaults, Draft, disable_tiering, maintenance, tiering};
+use crate::{Defaults, Draft, disable_tiering, last_tiered_topic, maintenance, tiering};
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -87,6 +87,7 @@ pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Def
     let is_switched = resource.kind == ResourceKind::Topic && enables_tiering(&before) != enables_tiering(&after);
     let switched = draft.image().topic(&resource.name).filter(|_| is_switched).cloned();
     if let Some(topic) = switched.as_ref().filter(|_| enables_tiering(&before)) {
+        last_tiered_topic::check(draft.image(), topic.id)?;
         disable_tiering::begin(draft, topic);
     }
 

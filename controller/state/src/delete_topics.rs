@@ -7,7 +7,7 @@ use millrace_metadata::{ApiError, ErrorCode, Image, Record, TopicImage};
 
 use crate::links::Deletions;
 use crate::validation::{distinct, invalid_request};
-use crate::{Draft, service_topics};
+use crate::{Draft, last_tiered_topic, service_topics};
 
 /// Deletes each valid topic. A topic that is listed twice, by name or id, gets one result, an error
 /// (`ControllerApis.deleteTopics`).
@@ -17,6 +17,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<De
     let results = distinct(requested, "topic", |topic| key(&before, topic)).into_iter().map(|(topic, unique)| {
         let found = unique.and_then(|()| resolve(&before, topic).ok_or_else(|| unknown(topic)));
         let found = found.and_then(|found| service_topics::check_deletion(&before, found).map(|()| found));
+        let found = found.and_then(|found| last_tiered_topic::check(draft.image(), found.id).map(|()| found));
         let found = found.and_then(|found| promoted.add(&before, found).map(|()| found));
         let found = found.map_err(|error| (topic.clone(), error))?;
         draft.push(Record::RemoveTopic { id: found.id });

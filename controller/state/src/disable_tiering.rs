@@ -12,7 +12,7 @@ use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{Image, Record, TopicId, TopicImage};
 
 use crate::partition_change::update_partition;
-use crate::{Defaults, Draft, tiering};
+use crate::{Defaults, Draft, last_tiered_topic, tiering};
 
 /// Precedes the setting that turns tiering off.
 pub(crate) fn begin(draft: &mut Draft, topic: &TopicImage) {
@@ -90,7 +90,9 @@ pub(crate) fn finish(draft: &mut Draft) {
         Vec::from_iter(topics.filter(|topic| keys(topic).all(|key| is_ready(image, key))).map(|topic| topic.id));
 
     for topic in ready {
-        draft.push(Record::DisableTiering { topic, is_pending: false });
+        if last_tiered_topic::check(draft.image(), topic).is_ok() {
+            draft.push(Record::DisableTiering { topic, is_pending: false });
+        }
     }
 }
 

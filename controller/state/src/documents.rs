@@ -12,7 +12,7 @@ use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId, features, upgrade_epochs};
 
 use crate::validation::{invalid_request, limit_reached};
-use crate::{Cx, Draft, create_partitions, create_topics};
+use crate::{Cx, Draft, create_partitions, create_topics, last_tiered_topic};
 
 const DELIVERY_STATE_PREFIXES: [&str; 3] = [FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, MAPPING_PROGRESS_PREFIX];
 
@@ -36,7 +36,7 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
     let mut shards = current.map(|old| old.shards.clone()).unwrap_or_default();
     let Some(value) = &change.value else {
         match topic {
-            Some(id) => draft.push(Record::RemoveTopic { id }),
+            Some(id) => last_tiered_topic::remove_topic(draft, id)?,
             None => draft.push(Record::RemoveDocument { key: key.clone() }),
         }
         return Ok(());

@@ -16,6 +16,7 @@ mod documents;
 mod draft;
 mod election;
 mod features;
+mod last_tiered_topic;
 mod links;
 mod log_dirs;
 mod log_election;
@@ -187,7 +188,10 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             Reply::AlterDocuments(result)
         }
         Command::Tiering { broker, broker_epoch, command } => {
-            Reply::Tiering(tiering::decide(draft, *broker, *broker_epoch, command, cx))
+            let result = tiering::decide(draft, *broker, *broker_epoch, command, cx);
+            // The last tiered topic may have waited for an internal one.
+            disable_tiering::finish(draft);
+            Reply::Tiering(result)
         }
         Command::Link { link, command, validate_only } => {
             let result = draft.decide_or_validate(*validate_only, |draft| links::decide(draft, *link, command, cx));

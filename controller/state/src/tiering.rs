@@ -9,7 +9,7 @@ use millrace_metadata::{ApiError, Image, NodeId, Record, TopicId};
 
 use crate::partition_change::update_partition;
 use crate::validation::invalid_config;
-use crate::{Cx, Defaults, Draft};
+use crate::{Cx, Defaults, Draft, last_tiered_topic};
 
 const FEATURE: &str = "Tiered topics";
 
@@ -54,6 +54,7 @@ pub(crate) fn decide(
             for update in updates {
                 if let Some(record) = commit(draft.image(), node, claim, update) {
                     draft.push(record);
+                    last_tiered_topic::end_recovery(draft, node, (update.topic, update.partition));
                 }
             }
         }

@@ -1,6 +1,7 @@
 //! `millrace backup restore` from a bucket, and who owns the bucket afterwards.
 
 mod credentials;
+mod last_topic;
 mod links;
 mod load;
 mod ownership;

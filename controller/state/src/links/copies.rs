@@ -9,7 +9,7 @@ use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Record, TopicId, TopicImage};
 
 use crate::validation::invalid_request;
-use crate::{Cx, Draft, Rollback, configs, create_partitions, create_topics};
+use crate::{Cx, Draft, Rollback, configs, create_partitions, create_topics, last_tiered_topic};
 
 /// A topic and its copy's state.
 struct Found {
@@ -135,8 +135,7 @@ pub(super) fn fail(draft: &mut Draft, wanted: CopyRef, reason: &str, wall_ms: i6
 pub(super) fn delete(draft: &mut Draft, wanted: CopyRef) -> Result<(), ApiError> {
     find_in(draft, wanted, &[CopyState::Copying])?;
 
-    draft.push(Record::RemoveTopic { id: wanted.topic });
-    Ok(())
+    last_tiered_topic::remove_topic(draft, wanted.topic)
 }
 
 pub(super) fn retry_failed(draft: &mut Draft, link: &Link, wall_ms: i64) {
@@ -204,7 +203,7 @@ pub(super) fn finish_promotion(
 pub(super) fn delete_unpromoted(draft: &mut Draft, link: &Link, is_allowed: bool) -> Result<(), ApiError> {
     for Found { topic, .. } in all_of(draft, link).into_iter().filter(|found| found.copy.is_read_only()) {
         if is_allowed {
-            draft.push(Record::RemoveTopic { id: topic.id });
+            last_tiered_topic::remove_topic(draft, topic.id)?;
         } else {
             let why = format!(
                 "The topic {} is not promoted. Keep the copies with `millrace link promote {}`, or delete them with --delete-copies.",

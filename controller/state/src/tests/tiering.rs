@@ -3,6 +3,7 @@
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, TopicRef};
 use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
 use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::replica_logs::{LogReport, LogStatus};
 use millrace_metadata::tiering::{
     BucketClaim, Damage, DamageUpdate, Generation, HeadUpdate, Location, NO_HEAD, RemoteHead, TieringCommand,
@@ -207,6 +208,36 @@ fn heads_exist_only_while_their_topic_is_uploaded() {
     cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Name("t".into())] });
     assert_eq!(cluster.image.tiering().heads().count(), 0);
     assert!(!cluster.image.tiering().has_topics());
+}
+
+#[test]
+fn the_last_tiered_topic_stays_while_an_internal_one_may_need_the_bucket() {
+    fn delete(cluster: &mut Cluster, name: &str) -> Option<ErrorCode> {
+        let command = Command::DeleteTopics { topics: vec![TopicRef::Name(name.into())] };
+        let Reply::DeleteTopics(mut results) = cluster.run(&command) else { panic!("wrong reply") };
+        code(results.remove(0).map_err(|(_, error)| error))
+    }
+
+    let mut cluster = tiered_on(&[1]);
+    cluster.assigned("other", &[1]);
+    cluster.set("other", ENABLE.0, ENABLE.1);
+    cluster.assigned(TRANSACTION_STATE, &[2]);
+    assert!(upload_to(&mut cluster, TRANSACTION_STATE, 10));
+
+    cluster.fence(2);
+    assert_eq!(delete(&mut cluster, "other"), None);
+    assert_eq!(delete(&mut cluster, "t"), Some(ErrorCode::PolicyViolation));
+
+    // An unclean election.
+    let topic = cluster.image.topic_id(TRANSACTION_STATE).unwrap();
+    let nodes = Some([1].into_iter().collect());
+    let delta = PartitionDelta { leader: Some(1), recovering: Some(true), isr: nodes, ..PartitionDelta::default() };
+    cluster.image.apply(&Record::PartitionChange { topic, index: 0, delta: Box::new(delta) });
+    assert_eq!(delete(&mut cluster, "t"), Some(ErrorCode::PolicyViolation));
+    assert_eq!(code(alter(&mut cluster, &[DISABLE, CONFIRM])), Some(ErrorCode::PolicyViolation));
+
+    assert!(upload_to(&mut cluster, TRANSACTION_STATE, 10));
+    assert_eq!(delete(&mut cluster, "t"), None);
 }
 
 /// The cases of Kafka's `LogConfig.validateTopicLogConfigValues`.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::{StreamExt, stream};
 use millrace_log::PartitionKey;
 use millrace_metadata::Image;
+use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::{Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
 use millrace_replica::{Partition, ReplicaManager};
 use parking_lot::Mutex;
@@ -83,6 +84,8 @@ impl Uploader {
     }
 
     /// Creates the heads that uploaded partitions lack, and removes those of other partitions. Needs no bucket.
+    ///
+    /// It commits the unchanged head of a service's topic to tell the controller that the leader has its records.
     pub fn head_changes(&self, image: &Image, now_ms: i64) -> Vec<HeadUpdate> {
         let mut updates = Vec::new();
         for (partition, leader_epoch) in self.leaders() {
@@ -94,6 +97,7 @@ impl Uploader {
                     ..RemoteHead::empty(self.ids.next_version(), partition.local_start_offset(), now_ms)
                 }),
                 (Some(_), false) => None,
+                (Some(head), true) if is_recovering_service(image, &partition) => Some(RemoteHead::clone(&head)),
                 (Some(_), true) | (None, false) => continue,
             };
             updates.push(HeadUpdate { head, ..empty_commit(partition.key(), leader_epoch, expected) });
@@ -295,4 +299,8 @@ impl Uploader {
         let waiting: usize = compacted.values().map(|finished| finished.compacted.written.memory_bytes()).sum();
         !is_unavailable && waiting < settings.object_bytes
     }
+}
+
+fn is_recovering_service(image: &Image, partition: &Partition) -> bool {
+    is_service_state(partition.topic()) && image.partition_by_id(partition.key()).is_some_and(|known| known.recovering)
 }
