@@ -1,7 +1,7 @@
 //! A broker of the source that has lost its controller still serves its old metadata, and the partitions that it led.
 
 use anyhow::Result;
-use millrace_tests::cluster::Plane;
+use millrace_tests::cluster::{NewTopic, Plane, failover};
 
 use super::*;
 use crate::link_kafka::reader::numbers;
@@ -58,4 +58,50 @@ fn a_promotion_does_not_compare_with_a_former_leader() -> Result<()> {
     link.promote()?;
     assert_eq!(numbers(&read(&pair.target, "orders", Isolation::Committed)?), Vec::from_iter(0..20));
     Ok(())
+}
+
+/// The fetcher waits for the paused leader, and so does not see that its successor has other records.
+#[test]
+fn a_copy_takes_no_offsets_from_an_unclean_leader_that_it_has_not_noticed() -> Result<()> {
+    let source = Plan::split(Peer::Millrace, 3, 1).set("offsets.topic.num.partitions", "1");
+    let mut pair = Pair::start(&source.set("min.insync.replicas", "1"), &nodes(1))?;
+    let configs = vec![("unclean.leader.election.enable", "true")];
+    pair.source.create(&NewTopic {
+        name: "orders",
+        partitions: -1,
+        replicas: -1,
+        assignment: vec![vec![2, 3]],
+        configs,
+    })?;
+    pair.source.wait_in_sync("orders", TIMEOUT)?;
+    until("the coordinator", || Ok(pair.source.connect(1)?.coordinator("billing").is_ok()))?;
+    pair.source.wait_in_sync("__consumer_offsets", TIMEOUT)?;
+    failover::lead(&mut pair.source, "__consumer_offsets", 1)?;
+
+    Writer::idempotent(&pair.source)?.write("orders", 0, 0..4)?;
+    commit(&pair.source, "billing", "orders", 4)?;
+    pair.source.stop(3)?;
+    Writer::idempotent(&pair.source)?.write("orders", 0, 4..10)?;
+
+    // Only `link status` begins a round, so none waits for the paused broker.
+    let link =
+        Link::create(&pair.target, &pair.source.addr(1).to_string(), &["-c", "refresh.topics.interval.seconds=3600"])?;
+    let copied_offset = |target: &Cluster| link.status().and_then(|_| committed(target, "billing", "orders"));
+    pair.wait_for_bounds("orders")?;
+    until("the offset", || Ok(copied_offset(&pair.target)? == Some(4)))?;
+
+    pair.source.pause(2)?;
+    pair.source.start_node(3)?;
+    until("the election", || Ok(pair.source.connect(3)?.partitions("orders")?[0].leader == 3))?;
+    Writer::with(&pair.source, &[("bootstrap.servers", &pair.source.addr(3).to_string())])?.write(
+        "orders",
+        0,
+        500..503,
+    )?;
+    commit(&pair.source, "billing", "orders", 7)?;
+
+    assert_eq!(copied_offset(&pair.target)?, Some(4));
+    link.wait_for_topic("orders", "failed")?;
+    assert_eq!(copied_offset(&pair.target)?, Some(4));
+    pair.source.kill9(2)
 }

@@ -83,11 +83,12 @@ fn topic(
 
             let leader_epoch = known.leader_epoch;
             let attempt = CopyAttempt { link_version: link.version, copy_version: copy.version, leader_epoch };
-            let is_unverified =
-                matches!(copy.state, CopyState::Copying | CopyState::Failed) && report.verified_in != Some(attempt);
+            let needs_proof = matches!(copy.state, CopyState::Copying | CopyState::Failed);
+            let verified = report.verified.filter(|verified| needs_proof && verified.attempt == attempt);
             partitions.push(CopiedPartition {
                 promoted_end_offset,
-                is_unverified,
+                is_unverified: needs_proof && verified.is_none(),
+                verified_source_epoch: verified.map_or(-1, |verified| verified.source_epoch),
                 ..partition(&led, leader_epoch, report)
             });
         }
@@ -129,6 +130,7 @@ fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) 
         aborted: report.aborted.into_iter().map(transaction).collect(),
         open: partition.open_copied_transactions().into_iter().map(transaction).collect(),
         is_unverified: false,
+        verified_source_epoch: -1,
     }
 }
 

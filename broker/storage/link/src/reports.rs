@@ -32,7 +32,14 @@ pub(crate) struct PartitionReport {
     pub error: Option<String>,
     pub aborted: Vec<CopiedTxn>,
     /// Set while the source is known to continue the copy.
-    pub verified_in: Option<CopyAttempt>,
+    pub verified: Option<Verification>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Verification {
+    pub attempt: CopyAttempt,
+    /// The epoch of the source's leader that has responded; −1 if the source has no epochs.
+    pub source_epoch: i32,
 }
 
 /// A leader compares its last batch with the source's again whenever one of these changes.

@@ -147,6 +147,8 @@ structure! {
         /// The copy has failed, or its leader has yet to see that the source continues it. The source may then have
         /// other records at its offsets.
         is_unverified: bool as 0,
+        /// The source's leader epoch in which the leader has seen that. A later leader may have other records.
+        verified_source_epoch: i32 as 1 = -1,
     }
 }
 

@@ -278,7 +278,7 @@ fn append(
             None => {}
             Some((_, Err(code))) => slot.on_source_error(code),
             Some((position, Ok(data))) => {
-                let failure = slot.on_fetch(position, data, window, follows_start).err();
+                let failure = slot.on_fetch(assigned.source.leader_epoch, position, data, window, follows_start).err();
                 failures.extend(failure.map(|failure| (assigned.clone(), failure)));
             }
         }

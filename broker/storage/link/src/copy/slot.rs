@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use super::tombstones::{Allowance, TombstoneRule};
 use crate::context::Context;
-use crate::reports::CopyAttempt;
+use crate::reports::{CopyAttempt, Verification};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -175,6 +175,7 @@ impl Slot {
     /// May block on disk.
     pub fn on_fetch(
         &self,
+        source_epoch: i32,
         position: SourcePosition,
         data: SourceData,
         window: TombstoneWindow,
@@ -205,7 +206,8 @@ impl Slot {
         }
         let missing_marker = state.copier.missing_marker();
         // A diverging epoch leaves the copier's step unchanged.
-        self.report_verified(state.copier.is_copying() && !matches!(applied, Err(CopyError::Failed(_))));
+        let is_verified = state.copier.is_copying() && !matches!(applied, Err(CopyError::Failed(_)));
+        self.report_verified(is_verified.then_some(source_epoch));
         drop(state);
 
         self.cx.reports.update(self.partition.key(), |report| {
@@ -240,17 +242,18 @@ impl Slot {
 
     fn on_source_change(&self, state: &mut State) {
         state.copier.on_source_change();
-        self.report_verified(false);
+        self.report_verified(None);
     }
 
     /// Call it with the state locked, so that the reports are in the order of the copier's steps.
-    fn report_verified(&self, is_verified: bool) {
+    fn report_verified(&self, source_epoch: Option<i32>) {
         let attempt = CopyAttempt {
             link_version: self.cx.link.version,
             copy_version: self.copy.version,
             leader_epoch: self.leader_epoch,
         };
-        self.cx.reports.update(self.partition.key(), |report| report.verified_in = is_verified.then_some(attempt));
+        let verified = source_epoch.map(|source_epoch| Verification { attempt, source_epoch });
+        self.cx.reports.update(self.partition.key(), |report| report.verified = verified);
     }
 
     fn delay(&self) {

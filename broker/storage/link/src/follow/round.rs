@@ -79,7 +79,8 @@ impl Rounds {
         self.hidden.report(comparison.differences.of(Kind::Topic));
 
         let image = cx.host.image();
-        let ends = cx.local.ends(&image, &cx.link).await;
+        let mut ends = cx.local.ends(&image, &cx.link).await;
+        ends.distrust_former_leaders(&snapshot.metadata);
         let pass = Pass {
             cx,
             began_ms,
