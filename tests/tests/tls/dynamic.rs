@@ -113,3 +113,34 @@ fn the_inter_broker_listener_refuses_a_change_that_other_nodes_would_reject() ->
     }
     broker.stop().map(drop)
 }
+
+#[test]
+fn a_ca_that_is_removed_from_the_file_is_distrusted_although_it_issued_the_nodes_certificate() -> Result<()> {
+    for has_refused_renewal in [false, true] {
+        let (spec, [.., port], old) = secured();
+        require::millrace(spec.peer);
+        let new = Authority::new(&spec.dir.path().join("new"), "new");
+        let trusted = spec.dir.path().join("trusted.pem").display().to_string();
+        fs::write(&trusted, fs::read_to_string(&old.file)? + &fs::read_to_string(&new.file)?)?;
+        let spec = spec.set("inter.broker.listener.name", "REQUIRED").set("ssl.truststore.location", &trusted);
+        let spec = spec.expect_log("failed to reload certificates").expect_log("truststore that rejects this node");
+
+        let certificates = [old.issue("duke"), new.issue("duke")];
+        let admitted = || {
+            let client = |certificate| Client { port, ca_file: &old.file, certificate: Some(certificate), user: None };
+            certificates.each_ref().map(|certificate| client(certificate).write("t", "hello").is_ok())
+        };
+        let broker = Broker::start(&spec)?;
+        assert_eq!(admitted(), [true, true]);
+
+        if has_refused_renewal {
+            old.issue_for("broker", &["localhost"]);
+            broker.wait_for_log("failed to reload certificates")?;
+        }
+        fs::copy(&new.file, &trusted)?;
+        proc::wait_for("the new truststore", TIMEOUT, || Ok((admitted() == [false, true]).then_some(())))?;
+        broker.wait_for_log("ssl.truststore.location: it rejects this node's own certificate")?;
+        broker.stop()?;
+    }
+    Ok(())
+}

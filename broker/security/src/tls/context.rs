@@ -135,12 +135,24 @@ impl TlsContext {
             && old.verify_own_certificate().is_ok()
             && let Err(error) = self.verify_own_certificate()
         {
+            if self.has_certificate_of(old) {
+                let reason = format!(
+                    "it rejects this node's own certificate ({error}), so new connections between nodes fail; replace the certificates of all nodes before you remove their CA"
+                );
+                return Err(TlsError::new(TRUSTSTORE, reason));
+            }
+
             let reason = format!(
                 "other nodes would reject the certificate, because this node's truststore does ({error}); trust its CA on all nodes first, and allow it for clients and servers"
             );
             return Err(TlsError::new(KEYSTORE, reason));
         }
         Ok(())
+    }
+
+    /// Whether both present the same certificate chain.
+    pub fn has_certificate_of(&self, other: &Self) -> bool {
+        self.certificate.chain == other.certificate.chain
     }
 
     /// Verifies the certificate as a node with the same settings would, apart from the host name.

@@ -87,8 +87,17 @@ impl ListenerTls {
         Err(error)
     }
 
+    /// Refuses only a new certificate. A CA may have been removed because it is compromised, so a truststore applies
+    /// even if it cuts this node off.
     fn store_if_allowed(&self, new: TlsContext, settings: &TlsSettings) -> Result<(), TlsError> {
-        new.may_replace(&self.context.load(), settings)?;
+        let old = self.context();
+        match new.may_replace(&old, settings) {
+            Err(error) if new.has_certificate_of(&old) => {
+                tracing::warn!(listener = self.listener, %error, "applied a truststore that rejects this node");
+            }
+            checked => checked?,
+        }
+
         self.context.store(Arc::new(new));
         Ok(())
     }
