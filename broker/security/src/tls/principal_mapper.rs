@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 
 use super::error::TlsError;
+use super::java_pattern;
 
 const SETTING: &str = "ssl.principal.mapping.rules";
 
@@ -101,6 +102,7 @@ impl Replace {
                 format!("the pattern cannot be used: {cause}; Java's syntax is supported only in part")
             })
         };
+        let pattern = &java_pattern::translate(pattern);
         let whole = read(&format!(r"\A(?:{pattern})\z"))?;
         let pattern = read(pattern)?;
         let replacement = pieces(replacement, pattern.captures_len() - 1)?;
