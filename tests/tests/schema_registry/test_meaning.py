@@ -22,7 +22,7 @@ from test_registry_support import (
     register,
     request,
 )
-from test_support import BROKERS, millrace
+from test_support import BROKERS, millrace, wait_for
 from test_topic import entry
 
 AMOUNT = record("Amount", field("debit"), field("credit"))
@@ -81,6 +81,24 @@ def test_a_record_is_undecodable_once_its_context_has_lost_the_schema():
     ok("DELETE", "/subjects/:.lost:lost-value")
     ok("DELETE", "/subjects/:.lost:lost-value?permanent=true")
     decoded("lost", number, [PAYLOAD], "not found")
+
+
+def test_a_deletion_gives_a_colliding_id_no_other_meaning():
+    number = register("unrelated-value", SWAPPED)
+    for name in ("raw", "ambiguous"):
+        create_topic(name)
+        imported(f":.erased:{name}-value", AMOUNT, number)
+
+    key = {"keytype": "SCHEMA", "subject": ":.erased:raw-value", "version": 1, "magic": 1}
+    assert produce("_schemas", [entry(key, None)]) == [None]
+    marker = f"__ERASED_ID:{number}::.erased:raw-value".encode()
+    wait_for("the erased id", lambda: any(marker in it.key() for it in read("_schemas")))
+    decoded("raw", number, [PAYLOAD], "not found")
+
+    imported(":.remaining:ambiguous-value", SWAPPED, number)
+    ok("DELETE", "/subjects/:.erased:ambiguous-value")
+    ok("DELETE", "/subjects/:.erased:ambiguous-value?permanent=true")
+    decoded("ambiguous", number, [PAYLOAD], "not found")
 
 
 def test_a_copy_is_refused_if_its_consumers_would_misread_it():

@@ -7,7 +7,7 @@ use super::Deletion::{Permanent, Soft};
 use super::*;
 use crate::messages::ConfigUpdate;
 use crate::model::Mode;
-use crate::state::{Entry, Record, State};
+use crate::state::{Entry, Key, Record, State};
 
 /// Applies each decision through the records that would store it.
 #[derive(Default)]
@@ -32,6 +32,17 @@ impl Subjects {
         self.state.apply(&record);
         self.log.push(record);
         self.offset += 1;
+    }
+
+    /// The state of a broker that starts after compaction has removed the tombstones.
+    fn replay_compacted(&self) -> State {
+        let mut restarted = State::default();
+        for (index, record) in self.log.iter().enumerate() {
+            if record.value.is_some() && self.log[index + 1..].iter().all(|later| later.key != record.key) {
+                restarted.apply(record);
+            }
+        }
+        restarted
     }
 
     /// Returns the id and the version number.
@@ -161,14 +172,51 @@ fn an_erased_id_outlasts_its_context_and_compaction() {
     let entries = delete_context(&subjects.state, ":.eu:").unwrap();
     subjects.apply(&entries);
 
-    let mut restarted = State::default();
-    for (index, record) in subjects.log.iter().enumerate() {
-        if record.value.is_some() && subjects.log[index + 1..].iter().all(|later| later.key != record.key) {
-            restarted.apply(record);
-        }
-    }
+    let restarted = subjects.replay_compacted();
     assert!(restarted.lookup("t", 1).is_empty());
     assert_eq!(restarted.lookup("unrelated", 1).len(), 1);
+}
+
+#[test]
+fn erasing_one_of_two_meanings_selects_neither() {
+    let mut subjects = Subjects::default();
+    subjects.import(":.eu:t", "string", 1);
+    subjects.import(":.us:t", "int", 1);
+    for deletion in [Soft, Permanent] {
+        subjects.delete(":.eu:t", None, deletion).unwrap();
+    }
+    assert!(subjects.state.lookup("t", 1).is_empty());
+    assert_eq!(subjects.state.lookup(":.us:t", 1).len(), 1);
+
+    subjects.import(":.eu:t", "string", 1);
+    assert_eq!(subjects.state.lookup("t", 1).len(), 2);
+}
+
+#[test]
+fn a_clients_deletion_erases_a_colliding_id_for_good() {
+    let tombstone = || Entry::Tombstone(Key::Schema { subject: ":.eu:t".to_owned(), version: 1 });
+    let clearing = || Entry::ClearSubject { scope: ":.eu:t".to_owned() };
+
+    for (entry, has_fixed_ids) in [(tombstone(), true), (tombstone(), false), (clearing(), true), (clearing(), false)] {
+        let mut subjects = Subjects::default();
+        if has_fixed_ids {
+            subjects.append(subjects.state.fix_ids().unwrap());
+        }
+        subjects.import("other", "int", 1);
+        subjects.import(":.eu:t", "string", 1);
+        subjects.delete(":.eu:t", None, Soft).unwrap();
+
+        // An empty state adds none of the registry's own records.
+        subjects.append(State::default().encode(&[entry]).remove(0));
+        assert!(subjects.state.lookup("t", 1).is_empty());
+
+        if let Some(marker) = subjects.state.fix_ids() {
+            subjects.append(marker);
+        }
+        subjects.apply(&subjects.state.resolve_conflict());
+        assert!(!subjects.state.has_conflicts());
+        assert!(subjects.replay_compacted().lookup("t", 1).is_empty());
+    }
 }
 
 /// Avro promotes `int` to `long` and to `double`, and `string` and `bytes` to each other.

@@ -77,7 +77,11 @@ impl State {
 
         if context == DEFAULT_CONTEXT && !name.is_empty() && !self.erased_ids.contains(&(id, name.to_owned())) {
             let namesakes = self.holders_named(name, id);
-            if !namesakes.is_empty() || self.is_erased(name, id) {
+            // The records may be those of the erased version, even if only one other is left.
+            if self.erasers(name, id).any(|eraser| namesakes.iter().all(|it| *it.subject != *eraser)) {
+                return Vec::new();
+            }
+            if !namesakes.is_empty() {
                 return namesakes;
             }
         }
@@ -86,8 +90,14 @@ impl State {
 
     /// Whether a subject of this name, in any context, has erased this id.
     pub(crate) fn is_erased(&self, name: &str, id: i32) -> bool {
+        self.erasers(name, id).next().is_some()
+    }
+
+    /// The subjects of this name that have erased this id.
+    fn erasers(&self, name: &str, id: i32) -> impl Iterator<Item = &str> {
         let from_id = self.erased_ids.range((id, String::new())..);
-        from_id.take_while(|(erased, _)| *erased == id).any(|(_, holder)| subject::split(holder).1 == name)
+        let subjects = from_id.take_while(move |(erased, _)| *erased == id).map(|(_, subject)| subject.as_str());
+        subjects.filter(move |subject| subject::split(subject).1 == name)
     }
 
     /// Whether a lookup with the version's name could find another context's schema in its place. Equal references can

@@ -193,8 +193,7 @@ pub(super) fn decode_removal(bytes: &[u8]) -> Option<(String, i32)> {
 
 /// A `NOOP` record that outlasts the permanent deletion of a version whose id another context has too. Earlier releases
 /// and other registries skip it.
-pub(super) fn erased_id_record(version: &Version) -> Record {
-    let Version { id, subject, .. } = version;
+pub(super) fn erased_id_record(id: i32, subject: &str) -> Record {
     (to_json(&key_json("NOOP", &format!("{ERASED_ID_PREFIX}{id}:{subject}"))), Some(b"{}".to_vec()))
 }
 

@@ -47,6 +47,9 @@ pub struct State {
     pub(super) conflicts: Set<(String, i32)>,
     /// The ids and subjects of permanently deleted versions whose id another context had too.
     pub(super) erased_ids: Set<(i32, String)>,
+    /// The subjects, versions and ids of those that a client's record has deleted. Each is also a conflict, whose repair
+    /// stores the erased id.
+    unstored_erasures: Set<(String, i32, i32)>,
     /// The highest id up to [`MAX_SHARED_ID`] that any context has had.
     pub(super) max_shared_id: i32,
     pub(super) id_floor: IdFloor,
@@ -113,6 +116,9 @@ impl State {
     fn apply_noop(&mut self, raw_key: &[u8], has_value: bool) {
         if let Some(removed) = decode_removal(raw_key) {
             self.remove(&removed.0, removed.1);
+            for id in Vec::from_iter(self.unstored_ids(&removed.0, removed.1)) {
+                self.unstored_erasures.remove_mut(&(removed.0.clone(), removed.1, id));
+            }
             self.conflicts.remove_mut(&removed);
         } else if let Some(erased) = decode_erased_id(raw_key) {
             if has_value {
@@ -130,9 +136,9 @@ impl State {
             let key = entry.key();
             let value = entry.encode_value();
             if let Entry::Tombstone(Key::Schema { subject, version }) = entry {
-                if let Some(erased) = self.version(subject, *version).filter(|it| self.has_id_collision(it)) {
-                    records.push(erased_id_record(erased));
-                }
+                let colliding = self.version(subject, *version).filter(|it| self.has_id_collision(it));
+                let erased = self.unstored_ids(subject, *version).chain(colliding.map(|it| it.id));
+                records.extend(erased.map(|id| erased_id_record(id, subject)));
                 if self.has_fixed_ids {
                     records.push((removal_key(subject, *version, self.last_offset), None));
                 }
@@ -143,6 +149,23 @@ impl State {
             records.push((key.encode(), value));
         }
         records
+    }
+
+    fn unstored_ids(&self, subject: &str, number: i32) -> impl Iterator<Item = i32> + use<'_> {
+        let ids = (subject.to_owned(), number, i32::MIN)..=(subject.to_owned(), number, i32::MAX);
+        self.unstored_erasures.range(ids).map(|(_, _, id)| *id)
+    }
+
+    /// Applies a permanent deletion. The registry's own have stored the erased id before.
+    fn erase(&mut self, subject: &str, number: i32) {
+        let colliding = self.version(subject, number).filter(|it| self.has_id_collision(it)).map(|it| it.id);
+        if let Some(id) = colliding.filter(|id| !self.erased_ids.contains(&(*id, subject.to_owned()))) {
+            self.erased_ids.insert_mut((id, subject.to_owned()));
+            self.unstored_erasures.insert_mut((subject.to_owned(), number, id));
+            self.conflicts.insert_mut((subject.to_owned(), number));
+        }
+
+        self.remove(subject, number);
     }
 
     fn track_spelling(&mut self, key: &Key, raw: &[u8], has_value: bool) {
@@ -177,10 +200,10 @@ impl State {
             }
             Entry::ClearSubject { scope } => {
                 for version in self.versions_in(&scope).filter(|it| it.is_deleted).cloned().collect::<Vec<_>>() {
-                    self.remove(&version.subject, version.number);
+                    self.erase(&version.subject, version.number);
                 }
             }
-            Entry::Tombstone(Key::Schema { subject, version }) => self.remove(&subject, version),
+            Entry::Tombstone(Key::Schema { subject, version }) => self.erase(&subject, version),
             Entry::Tombstone(Key::Config { scope }) => _ = self.configs.remove_mut(&scope),
             Entry::Tombstone(Key::Mode { scope }) => _ = self.modes.remove_mut(&scope),
             Entry::Tombstone(Key::Context { context }) => self.update_context(&context, |it| it.is_listed = false),
