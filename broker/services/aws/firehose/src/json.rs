@@ -67,6 +67,11 @@ pub fn without_lone_surrogates(text: &[u8]) -> Cow<'_, [u8]> {
     repaired
 }
 
+/// Whether [`value`] replaces anything in `text`.
+pub fn has_lone_surrogates(text: &[u8]) -> bool {
+    matches!(without_lone_surrogates(text), Cow::Owned(_))
+}
+
 /// The value of the `\uXXXX` escape that starts at `at`.
 fn code_unit(text: &[u8], at: usize) -> Option<u16> {
     let digits = text.get(at..at + ESCAPE_BYTES)?.strip_prefix(br"\u")?;

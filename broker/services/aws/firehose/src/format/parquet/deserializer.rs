@@ -42,6 +42,22 @@ pub enum Datum {
     Struct(Vec<Datum>),
 }
 
+impl Datum {
+    fn has_replacement_character(&self) -> bool {
+        match self {
+            Datum::Bytes(bytes) => memchr::memmem::find(bytes, "\u{fffd}".as_bytes()).is_some(),
+            Datum::List(items) | Datum::Struct(items) => items.iter().any(Datum::has_replacement_character),
+            _ => false,
+        }
+    }
+}
+
+fn column_with_replacement<'a>(schema: &'a Type, row: &Datum) -> Option<&'a str> {
+    let (Type::Struct(fields), Datum::Struct(values)) = (schema, row) else { return None };
+    let position = values.iter().position(Datum::has_replacement_character)?;
+    fields.list.get(position).map(|(name, _)| name.as_str())
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct Deserializer {
     /// OpenX reads a single value as an array and an array as a struct, and folds all keys.
@@ -98,7 +114,15 @@ impl Deserializer {
     /// The rows of a record. It has none if any of its documents does not fit the schema.
     pub fn rows(&self, schema: &Type, data: &[u8]) -> Result<Vec<Datum>, String> {
         let mut budget = MAX_VALUES;
-        json::objects(data).map(|object| self.convert(schema, &object?, &mut budget)).collect()
+        let rows = json::objects(data).map(|object| self.convert(schema, &object?, &mut budget));
+        let rows: Vec<Datum> = rows.collect::<Result<_, _>>()?;
+
+        if json::has_lone_surrogates(data)
+            && let Some(column) = rows.iter().find_map(|row| column_with_replacement(schema, row))
+        {
+            return Err(format!("{column}: the text has half of a surrogate pair, which UTF-8 cannot hold"));
+        }
+        Ok(rows)
     }
 
     fn convert(&self, kind: &Type, value: &Val, budget: &mut usize) -> Result<Datum, String> {
@@ -300,6 +324,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn half_of_a_surrogate_pair_fails_a_record_only_if_it_would_be_stored() {
+        let columns = vec![("id".to_owned(), Type::String), ("tags".to_owned(), Type::List(Box::new(Type::String)))];
+        let schema = Type::Struct(columns.into());
+
+        for (record, column) in [
+            (r#"{"id":"cut \ud83d"}"#, Some("id")),
+            (r#"{"id":"a"} {"id":"b","tags":["c","\uDE00"]}"#, Some("tags")),
+            (r#"{"id":{"nested":"\ud83d"}}"#, Some("id")),
+            (r#"{"id":"a","ignored":"\ud83d"}"#, None),
+            (r#"{"id":"\ud83d\ude00 \ufffd \\ud83d"}"#, None),
+        ] {
+            let error = Deserializer::default().rows(&schema, record.as_bytes()).err();
+            assert_eq!(error.as_deref().and_then(|error| error.split(':').next()), column, "{record}");
+        }
+    }
 
     #[test]
     fn decimals_keep_their_digits() {
