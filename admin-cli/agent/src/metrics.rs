@@ -24,10 +24,11 @@ pub enum Problem {
     Read,
     Send,
     Disappeared,
+    Hole,
 }
 
 /// In the order of [`Problem`].
-const PROBLEMS: [(&str, &str); 7] = [
+const PROBLEMS: [(&str, &str); 8] = [
     ("conversion_errors_total", "Records that could not be converted"),
     ("truncated_records_total", "Records that were cut to the destination's size limit"),
     ("invalid_utf8_records_total", "Converted records in which invalid UTF-8 was replaced"),
@@ -35,6 +36,7 @@ const PROBLEMS: [(&str, &str); 7] = [
     ("read_errors_total", "Failed attempts to list or read a file"),
     ("send_errors_total", "Requests that failed wholly or partly, and were retried"),
     ("disappeared_files_total", "Followed files that are gone without a rotated form"),
+    ("dropped_nul_bytes_total", "NUL bytes that were dropped as a hole in a file"),
 ];
 
 pub struct FlowMetrics {
@@ -77,12 +79,16 @@ impl FlowMetrics {
     }
 
     pub fn report(&self, problem: Problem, message: impl FnOnce() -> String) {
+        self.report_many(problem, 1, message);
+    }
+
+    pub fn report_many(&self, problem: Problem, count: u64, message: impl FnOnce() -> String) {
         let (counter, warned) = &self.problems[problem as usize];
-        counter.inc();
+        counter.inc_by(count);
         let mut warned = warned.lock().unwrap_or_else(PoisonError::into_inner);
         if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned = Some(Instant::now());
-            let total = if counter.get() > 1 { format!(" ({} so far)", counter.get()) } else { String::new() };
+            let total = if counter.get() > count { format!(" ({} so far)", counter.get()) } else { String::new() };
             log(&format!("{}: {}{total}", self.name, message()));
         }
     }

@@ -41,9 +41,11 @@ impl Parser<'_> {
             // After copytruncate, a writer without O_APPEND leaves a hole of NUL bytes before its next line. So
             // does a crash. The hole has replaced the header, or the end of the line that was being skipped.
             if rest[0] == 0 {
+                let length = rest.iter().take_while(|byte| **byte == 0).count();
+                self.report_hole(cursor.offset + used as u64, length);
                 cursor.header_lines = 0;
                 cursor.state = State::Record;
-                used += rest.iter().take_while(|byte| **byte == 0).count();
+                used += length;
                 continue;
             }
 
@@ -91,6 +93,15 @@ impl Parser<'_> {
         }
 
         Ok(used)
+    }
+
+    fn report_hole(&self, offset: u64, length: usize) {
+        self.metrics.report_many(Problem::Hole, length as u64, || {
+            let path = self.path.display();
+            format!(
+                "{path} at byte {offset}: dropped {length} NUL byte(s), which end the line or the header before them"
+            )
+        });
     }
 
     /// A record of several lines that is too large continues in the next record.

@@ -51,6 +51,20 @@ fn a_hole_replaces_the_header() {
 }
 
 #[test]
+fn every_dropped_nul_is_counted() {
+    let long = "x".repeat(2 * LIMIT);
+    for (settings, data, dropped) in [
+        ("", "a\n\0b\n".to_owned(), 1),
+        ("", "a\0b\n".to_owned(), 0),
+        ("", format!("a{}b\n", "\0".repeat(16)), 16),
+        ("", format!("{long}\0b\n"), 1),
+        (r#""skipHeaderLines": 1"#, "\0\0name\na\n".to_owned(), 2),
+    ] {
+        assert_eq!(parse(settings, &data, Problem::Hole).1, dropped, "{settings} {}", data.len());
+    }
+}
+
+#[test]
 fn a_record_continues_until_the_next_start_line() {
     let data = "  orphan\nE one\r\n  at a \r\n\n  at b\nE two\n";
     let start = r#""multiLineStartPattern": "E \\w+$""#;
