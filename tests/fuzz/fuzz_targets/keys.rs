@@ -1,4 +1,4 @@
-//! Parsing certificates, keys and distinguished names, from files or from clients, never panics.
+//! Parsing certificates, keys, distinguished names and mapping rules, from files or from clients, never panics.
 //!
 //! ```text
 //! input kind:u8 │ bytes
@@ -19,7 +19,8 @@ const CLIENT: u8 = 0;
 const TRUSTED_TEXT: u8 = 1;
 const TRUSTED_FILE: u8 = 2;
 const KEY_FILE: u8 = 3;
-const KINDS: u8 = 4;
+const MAPPING_RULES: u8 = 4;
+const KINDS: u8 = 5;
 
 const RULES: &str = "RULE:^CN=([^,]+),.*$/$1/L,RULE:^.*OU=(.*?),.*$/$1@x/U,DEFAULT";
 
@@ -69,6 +70,9 @@ fn seed_corpus() {
         [&[0, 0, 0, 2, 0, 0][..], &[0; 10], &(FIXTURE.certificate.len() as u32).to_be_bytes(), &FIXTURE.certificate];
     let store = [&[0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 2, 0, 0, 0, 1][..], &entry.concat(), &[0; 20]].concat();
     all.extend([TRUSTED_FILE, KEY_FILE].map(|kind| input_of(kind, &store)));
+    all.extend(
+        [RULES, r"RULE:(?i)^cn=([^\W\d]+[a-z-])\b(?U:\s)(?-i).*$/$1/"].map(|it| input_of(MAPPING_RULES, it.as_bytes())),
+    );
     seeds::write(all);
 }
 
@@ -86,6 +90,11 @@ fuzz_target!(init: seed_corpus(), |input: &[u8]| {
         TRUSTED_TEXT => {
             let text = String::from_utf8_lossy(bytes);
             let _ = load(&[chain, key, ("ssl.truststore.certificates", &text), ("ssl.client.auth", "required")]);
+        }
+        MAPPING_RULES => {
+            if let Ok(context) = load(&[chain, key, ("ssl.principal.mapping.rules", &String::from_utf8_lossy(bytes))]) {
+                let _ = context.principal(Some(&[fixture.certificate.as_slice().into()]));
+            }
         }
         TRUSTED_FILE => in_file("ssl.truststore.location", &[chain, key, ("ssl.client.auth", "required")]),
         _ => in_file("ssl.keystore.location", &[("ssl.key.password", "open")]),
