@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::records::Erased;
 use super::replay::State;
 use super::version::Version;
 use crate::model::subject::{self, ALL_CONTEXTS, DEFAULT_CONTEXT, context_of, is_context, is_in_scope};
@@ -75,10 +76,13 @@ impl State {
             return Vec::new();
         }
 
-        if context == DEFAULT_CONTEXT && !name.is_empty() && !self.erased_ids.contains(&(id, name.to_owned())) {
+        if context == DEFAULT_CONTEXT && !name.is_empty() && !self.erased_ids.contains_key(&(id, name.to_owned())) {
             let namesakes = self.holders_named(name, id);
             // The records may be those of the erased version, even if only one other is left.
-            if self.erasers(name, id).any(|eraser| namesakes.iter().all(|it| *it.subject != *eraser)) {
+            let is_left = |(subject, erased): (&str, Erased)| {
+                namesakes.iter().any(|it| *it.subject == *subject || erased.had_schema_of(it))
+            };
+            if !self.erasers(name, id).all(is_left) {
                 return Vec::new();
             }
             if !namesakes.is_empty() {
@@ -94,10 +98,11 @@ impl State {
     }
 
     /// The subjects of this name that have erased this id.
-    fn erasers(&self, name: &str, id: i32) -> impl Iterator<Item = &str> {
+    fn erasers(&self, name: &str, id: i32) -> impl Iterator<Item = (&str, Erased)> {
         let from_id = self.erased_ids.range((id, String::new())..);
-        let subjects = from_id.take_while(move |(erased, _)| *erased == id).map(|(_, subject)| subject.as_str());
-        subjects.filter(move |subject| subject::split(subject).1 == name)
+        let with_id = from_id.take_while(move |((erased_id, _), _)| *erased_id == id);
+        let subjects = with_id.map(|((_, subject), erased)| (subject.as_str(), *erased));
+        subjects.filter(move |(subject, _)| subject::split(subject).1 == name)
     }
 
     /// Whether a lookup with the version's name could find another context's schema in its place. Equal references can

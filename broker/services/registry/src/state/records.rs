@@ -4,10 +4,11 @@ use std::borrow::Cow;
 
 use millrace_formats::SchemaKind;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::version::Version;
 use crate::model::subject::{self, DEFAULT_CONTEXT};
-use crate::model::{Config, Definition, Metadata, Mode, Reference, RuleSet, or_default};
+use crate::model::{Config, Definition, Guid, Metadata, Mode, Reference, RuleSet, or_default};
 
 const TENANT: &str = "default";
 /// The subject of the `NOOP` key that holds a context's highest id. Other registries skip that key.
@@ -193,8 +194,41 @@ pub(super) fn decode_removal(bytes: &[u8]) -> Option<(String, i32)> {
 
 /// A `NOOP` record that outlasts the permanent deletion of a version whose id another context has too. Earlier releases
 /// and other registries skip it.
-pub(super) fn erased_id_record(id: i32, subject: &str) -> Record {
-    (to_json(&key_json("NOOP", &format!("{ERASED_ID_PREFIX}{id}:{subject}"))), Some(b"{}".to_vec()))
+pub(super) fn erased_id_record(id: i32, subject: &str, erased: Erased) -> Record {
+    (to_json(&key_json("NOOP", &format!("{ERASED_ID_PREFIX}{id}:{subject}"))), Some(erased.encode()))
+}
+
+/// The value of an [`erased_id_record`].
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Erased {
+    /// Unless the schema had references, which can name other schemas in another context.
+    guid: Option<Guid>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct ErasedJson {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    guid: Option<String>,
+}
+
+impl Erased {
+    pub fn of(version: &Version) -> Erased {
+        Erased { guid: version.definition.references.is_empty().then_some(version.guid) }
+    }
+
+    /// An unreadable value matches no schema.
+    pub fn decode(value: &[u8]) -> Erased {
+        let json: ErasedJson = serde_json::from_slice(value).unwrap_or_default();
+        Erased { guid: json.guid.and_then(|text| Uuid::parse_str(&text).ok()).map(Uuid::into_bytes) }
+    }
+
+    fn encode(self) -> Vec<u8> {
+        to_json(&ErasedJson { guid: self.guid.map(|guid| Uuid::from_bytes(guid).to_string()) })
+    }
+
+    pub fn had_schema_of(self, version: &Version) -> bool {
+        self.guid == Some(version.guid)
+    }
 }
 
 /// The id and the subject in the key of an [`erased_id_record`].

@@ -6,7 +6,7 @@ use millrace_records::OwnedRecord;
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::records::{
-    Entry, FIXED_IDS_KEY, Key, Record, decode_erased_id, decode_removal, erased_id_record, removal_key,
+    Entry, Erased, FIXED_IDS_KEY, Key, Record, decode_erased_id, decode_removal, erased_id_record, removal_key,
 };
 use super::version::Version;
 use crate::model::subject::{self, context_of};
@@ -46,7 +46,7 @@ pub struct State {
     /// The subjects and versions that the registry must write again. Compaction could otherwise change the state.
     pub(super) conflicts: Set<(String, i32)>,
     /// The ids and subjects of permanently deleted versions whose id another context had too.
-    pub(super) erased_ids: Set<(i32, String)>,
+    pub(super) erased_ids: Map<(i32, String), Erased>,
     /// The subjects, versions and ids of those that a client's record has deleted. Each is also a conflict, whose repair
     /// stores the erased id.
     unstored_erasures: Set<(String, i32, i32)>,
@@ -75,7 +75,7 @@ impl State {
 
         let value = record.value.as_deref().filter(|value| !value.is_empty());
         let Some((key, seq)) = Key::decode(raw_key) else {
-            return self.apply_noop(raw_key, value.is_some());
+            return self.apply_noop(raw_key, value);
         };
         self.track_spelling(&key, raw_key, value.is_some());
 
@@ -113,7 +113,7 @@ impl State {
         }
     }
 
-    fn apply_noop(&mut self, raw_key: &[u8], has_value: bool) {
+    fn apply_noop(&mut self, raw_key: &[u8], value: Option<&[u8]>) {
         if let Some(removed) = decode_removal(raw_key) {
             self.remove(&removed.0, removed.1);
             for id in Vec::from_iter(self.unstored_ids(&removed.0, removed.1)) {
@@ -121,8 +121,8 @@ impl State {
             }
             self.conflicts.remove_mut(&removed);
         } else if let Some(erased) = decode_erased_id(raw_key) {
-            if has_value {
-                self.erased_ids.insert_mut(erased);
+            if let Some(value) = value {
+                self.erased_ids.insert_mut(erased, Erased::decode(value));
             } else {
                 self.erased_ids.remove_mut(&erased);
             }
@@ -136,9 +136,13 @@ impl State {
             let key = entry.key();
             let value = entry.encode_value();
             if let Entry::Tombstone(Key::Schema { subject, version }) = entry {
-                let colliding = self.version(subject, *version).filter(|it| self.has_id_collision(it));
-                let erased = self.unstored_ids(subject, *version).chain(colliding.map(|it| it.id));
-                records.extend(erased.map(|id| erased_id_record(id, subject)));
+                for id in self.unstored_ids(subject, *version) {
+                    let erased = self.erased_ids.get(&(id, subject.clone()));
+                    records.extend(erased.map(|erased| erased_id_record(id, subject, *erased)));
+                }
+                if let Some(colliding) = self.version(subject, *version).filter(|it| self.has_id_collision(it)) {
+                    records.push(erased_id_record(colliding.id, subject, Erased::of(colliding)));
+                }
                 if self.has_fixed_ids {
                     records.push((removal_key(subject, *version, self.last_offset), None));
                 }
@@ -158,10 +162,11 @@ impl State {
 
     /// Applies a permanent deletion. The registry's own have stored the erased id before.
     fn erase(&mut self, subject: &str, number: i32) {
-        let colliding = self.version(subject, number).filter(|it| self.has_id_collision(it)).map(|it| it.id);
-        if let Some(id) = colliding.filter(|id| !self.erased_ids.contains(&(*id, subject.to_owned()))) {
-            self.erased_ids.insert_mut((id, subject.to_owned()));
-            self.unstored_erasures.insert_mut((subject.to_owned(), number, id));
+        if let Some(version) = self.version(subject, number).filter(|it| self.has_id_collision(it)).cloned()
+            && !self.erased_ids.contains_key(&(version.id, subject.to_owned()))
+        {
+            self.erased_ids.insert_mut((version.id, subject.to_owned()), Erased::of(&version));
+            self.unstored_erasures.insert_mut((subject.to_owned(), number, version.id));
             self.conflicts.insert_mut((subject.to_owned(), number));
         }
 
