@@ -1,13 +1,22 @@
-//! Gives a regular expression its meaning in Java. There `\w`, `\d`, `\s`, `\b` and `(?i)` cover only ASCII, unless
-//! `(?U)` or `(?u)` is set. With `regex`'s Unicode classes, a name such as `Kafka` with the Kelvin sign would match
-//! `(?i)[a-z]+`, and become another user in lower case.
+//! Gives a regular expression its meaning in Java. There `\w`, `\d`, `\s`, `\b`, `\p{Alpha}` and `(?i)` cover only
+//! ASCII, unless `(?U)` or `(?u)` is set. With `regex`'s Unicode classes, a name such as `Kafka` with the Kelvin sign
+//! would match `(?i)[a-z]+`, and become another user in lower case.
 
 use std::convert::Infallible;
 use std::ops::Range;
 
 use regex_syntax::ast::{
-    self, AssertionKind, Ast, ClassPerl, ClassPerlKind, ClassSetItem, Flag, FlagsItemKind, Span, Visitor,
+    self, AssertionKind, Ast, ClassPerl, ClassPerlKind, ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag,
+    FlagsItemKind, Span, Visitor,
 };
+
+/// Java's names of the POSIX classes.
+const POSIX_CLASSES: [&str; 13] = [
+    "ASCII", "Alnum", "Alpha", "Blank", "Cntrl", "Digit", "Graph", "Lower", "Print", "Punct", "Space", "Upper",
+    "XDigit",
+];
+/// Java's `.` excludes all line terminators.
+const DOT: &str = r"[^\n\r\x{85}\x{2028}\x{2029}]";
 
 /// Returns an invalid pattern unchanged.
 pub fn translate(pattern: &str) -> String {
@@ -24,10 +33,11 @@ pub fn translate(pattern: &str) -> String {
     translated + &pattern[copied..]
 }
 
-/// Java's `i`, `u` and `U`.
+/// Java's `i`, `s`, `u` and `U`.
 #[derive(Clone, Copy, Default)]
 struct Flags {
     ignores_case: bool,
+    dot_matches_all: bool,
     has_unicode_case: bool,
     has_unicode_classes: bool,
 }
@@ -60,10 +70,11 @@ impl Translator {
             match item.kind {
                 FlagsItemKind::Negation => is_on = false,
                 FlagsItemKind::Flag(Flag::CaseInsensitive) => self.flags.ignores_case = is_on,
+                FlagsItemKind::Flag(Flag::DotMatchesNewLine) => self.flags.dot_matches_all = is_on,
                 FlagsItemKind::Flag(Flag::Unicode) => self.flags.has_unicode_case = is_on,
                 FlagsItemKind::Flag(Flag::SwapGreed) => {
                     self.flags.has_unicode_classes = is_on;
-                    // `regex` would make all repetitions lazy. `R` changes only line ends, which no name has.
+                    // `regex` would make all repetitions lazy. `R` only adds CR to its line terminators.
                     self.replace(item.span, "R");
                 }
                 FlagsItemKind::Flag(_) => {}
@@ -71,17 +82,29 @@ impl Translator {
         }
     }
 
-    /// The ASCII class, in a form that is valid both within brackets and outside.
-    fn restrict(&mut self, class: &ClassPerl) {
+    /// Replaces a class by the ASCII one, in a form that is valid both within brackets and outside.
+    fn restrict(&mut self, span: Span, name: &str, is_negated: bool) {
+        if !self.flags.has_unicode_classes {
+            self.replace(span, format!("[[:{}{name}:]]", if is_negated { "^" } else { "" }));
+        }
+    }
+
+    fn restrict_perl(&mut self, class: &ClassPerl) {
         let name = match class.kind {
             ClassPerlKind::Digit => "digit",
             ClassPerlKind::Space => "space",
             ClassPerlKind::Word => "word",
         };
+        self.restrict(class.span, name, class.negated);
+    }
 
-        if !self.flags.has_unicode_classes {
-            self.replace(class.span, format!("[[:{}{name}:]]", if class.negated { "^" } else { "" }));
-        }
+    fn restrict_posix(&mut self, class: &ClassUnicode) {
+        let name = match posix_name(class) {
+            Some("Lower" | "Upper") if self.flags.ignores_case => "Alpha",
+            Some(name) => name,
+            None => return,
+        };
+        self.restrict(class.span, &name.to_ascii_lowercase(), class.is_negated());
     }
 
     /// Adds the other case of the ASCII letters in `first..=last` to the class in which `span` lies.
@@ -96,8 +119,20 @@ impl Translator {
 
     /// Whether `regex` must match this node with its case, because it lists both cases itself.
     fn needs_exact_case(&self, node: &Ast) -> bool {
-        self.folds_only_ascii() && matches!(node, Ast::Literal(_) | Ast::ClassPerl(_) | Ast::ClassBracketed(_))
+        match node {
+            Ast::Literal(_) | Ast::ClassBracketed(_) => self.folds_only_ascii(),
+            Ast::ClassPerl(_) => self.flags.ignores_case,
+            Ast::ClassUnicode(class) => {
+                self.flags.ignores_case && !self.flags.has_unicode_classes && posix_name(class).is_some()
+            }
+            _ => false,
+        }
     }
+}
+
+fn posix_name(class: &ClassUnicode) -> Option<&'static str> {
+    let ClassUnicodeKind::Named(name) = &class.kind else { return None };
+    POSIX_CLASSES.into_iter().find(|posix| posix == name)
 }
 
 fn other_case(letter: char) -> char {
@@ -128,7 +163,9 @@ impl Visitor for Translator {
             Ast::Literal(literal) if self.folds_only_ascii() && literal.c.is_ascii_alphabetic() => {
                 self.replace(literal.span, format!("[{}{}]", literal.c, other_case(literal.c)));
             }
-            Ast::ClassPerl(class) => self.restrict(class),
+            Ast::ClassPerl(class) => self.restrict_perl(class),
+            Ast::ClassUnicode(class) => self.restrict_posix(class),
+            Ast::Dot(span) if !self.flags.dot_matches_all => self.replace(**span, DOT),
             Ast::Assertion(assertion) if !self.flags.has_unicode_classes => match assertion.kind {
                 AssertionKind::WordBoundary => self.replace(assertion.span, r"(?-u:\b)"),
                 AssertionKind::NotWordBoundary => self.replace(assertion.span, r"(?-u:\B)"),
@@ -151,7 +188,8 @@ impl Visitor for Translator {
 
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
         match item {
-            ClassSetItem::Perl(class) => self.restrict(class),
+            ClassSetItem::Perl(class) => self.restrict_perl(class),
+            ClassSetItem::Unicode(class) => self.restrict_posix(class),
             ClassSetItem::Literal(literal) => self.add_other_case(literal.span, literal.c, literal.c),
             ClassSetItem::Range(range) => self.add_other_case(range.span, range.start.c, range.end.c),
             _ => {}
@@ -193,6 +231,19 @@ mod tests {
             (r"(?U)\w+", "Müller", Some("Müller")),
             (r"(?U)a(?-U)\w+", "abü", Some("ab")),
             (r"\\w", "a\\w", Some("\\w")),
+            (r"\p{Alpha}+", "\u{212a}afka", Some("afka")),
+            (r"\p{Upper}\p{Lower}+", "\u{212a}afka Ab", Some("Ab")),
+            (r"[\p{Alpha}\d]+", "\u{212a}a1", Some("a1")),
+            (r"(?i)\p{ASCII}+", "\u{212a}aB", Some("aB")),
+            (r"(?i)\p{Lower}+", "\u{212a}aB", Some("aB")),
+            (r"(?i)[\p{Upper}]+", "\u{212a}aB", Some("aB")),
+            (r"\P{Alnum}+", "a1é$b", Some("é$")),
+            (r"\p{Punct}+", "a$.", Some("$.")),
+            (r"\p{L}+", "Müller", Some("Müller")),
+            (r"(?U)\p{Alpha}+", "Müller", Some("Müller")),
+            (r"(?iu)\w+", "\u{212a}a", Some("a")),
+            (r"a.+", "ab\u{2028}c", Some("ab")),
+            (r"(?s)a.+", "ab\u{2028}c", Some("ab\u{2028}c")),
         ] {
             let found = Regex::new(&translate(pattern)).unwrap().find(text).map(|found| found.as_str());
             assert_eq!(found, expected, "{pattern} as {}", translate(pattern));
