@@ -48,7 +48,7 @@ fn waiting_partition(image: &Image, except: &str) -> Option<(&'static str, i32)>
 }
 
 /// Follows an accepted commit of a head by `node`. A leader commits only once it has the uploaded records.
-pub(crate) fn end_recovery(draft: &mut Draft, node: NodeId, (topic, index): (TopicId, i32)) {
+pub(crate) fn end_recovery(draft: &mut Draft, node: NodeId, topic: TopicId, index: i32) {
     let image = draft.image();
     let is_recovering = image.partition_by_id((topic, index)).is_some_and(|it| it.recovering && it.leader == node);
 

@@ -54,7 +54,7 @@ pub(crate) fn decide(
             for update in updates {
                 if let Some(record) = commit(draft.image(), node, claim, update) {
                     draft.push(record);
-                    last_tiered_topic::end_recovery(draft, node, (update.topic, update.partition));
+                    last_tiered_topic::end_recovery(draft, node, update.topic, update.partition);
                 }
             }
         }

@@ -70,6 +70,7 @@ fn a_copy_of_a_controller_does_not_start_beside_its_original() -> Result<()> {
     let address = |cluster: &Cluster, id| format!("{}:{}", cluster.spec(id).host, cluster.spec(id).controller_port);
     let servers = [1, 2, 3].map(|id| address(&original, id)).join(",");
     let voters = format!("1@{},2@{},3@{}", address(&original, 1), address(&original, 2), address(&copy, 3));
+    let voters = voters.replace("127.0.0.1", "localhost");
     copy.spec_mut(2)?.settings.push(("controller.quorum.bootstrap.servers".to_owned(), servers));
     copy.spec_mut(3)?.settings.push(("controller.quorum.voters".to_owned(), voters));
 

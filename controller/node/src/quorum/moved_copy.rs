@@ -8,6 +8,7 @@ use std::net::{SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use millrace_kv::Kv;
 use millrace_metadata::VoterAddress;
 use openraft::EntryPayload;
@@ -38,7 +39,7 @@ pub async fn moved_voter(kv: Arc<dyn Kv>, options: &ControllerOptions) -> Result
     let members = members.map_err(|error| StartError::Raft(error.to_string()))?;
     // Opening the log reports the error.
     let Ok(members) = members else { return Ok(None) };
-    if has_other_voters(&members, options) {
+    if members.is_empty() || has_other_voters(&members, options).await {
         return Ok(None);
     }
 
@@ -75,11 +76,26 @@ fn stored_members(kv: &dyn Kv) -> io::Result<Vec<Peer>> {
     }
 }
 
-/// Whether `controller.quorum.voters` is set, and names no stored address.
-fn has_other_voters(members: &[Peer], options: &ControllerOptions) -> bool {
+/// Whether `controller.quorum.voters` is set, and names no stored address, not even by another name.
+async fn has_other_voters(members: &[Peer], options: &ControllerOptions) -> bool {
     let is_stored =
         |voter: &VoterAddress| members.iter().any(|peer| peer.host == voter.host && peer.port == voter.port);
-    !options.voters.is_empty() && !options.voters.iter().any(is_stored)
+    if options.voters.is_empty() || options.voters.iter().any(is_stored) {
+        return false;
+    }
+
+    let stored = join_all(members.iter().map(|peer| resolve(&peer.host, peer.port)));
+    let configured = join_all(options.voters.iter().map(|voter| resolve(&voter.host, voter.port)));
+    let (stored, configured) = tokio::join!(stored, configured);
+    !stored.concat().iter().any(|address| configured.iter().any(|voter| voter.contains(address)))
+}
+
+/// Empty if the name does not resolve in time.
+async fn resolve(host: &str, port: u16) -> Vec<SocketAddr> {
+    match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, port))).await {
+        Ok(Ok(addresses)) => addresses.collect(),
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    }
 }
 
 /// This controller's stored address, if another process with its ids responds there.
@@ -89,9 +105,8 @@ async fn running_original(members: &[Peer], identity: &Identity, options: &Contr
 
     // This node does not serve its listener yet, so a request to it would only time out.
     let listener = options.listener.as_ref()?.local_addr().ok()?;
-    let lookup = tokio::net::lookup_host((stored.host.as_str(), stored.port));
-    let mut resolved = tokio::time::timeout(LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
-    if resolved.any(|address| accepts(listener, address)) {
+    let resolved = resolve(&stored.host, stored.port).await;
+    if resolved.is_empty() || resolved.iter().any(|address| accepts(listener, *address)) {
         return None;
     }
 
