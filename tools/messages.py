@@ -41,6 +41,12 @@ OLDER_APIS = (
 )
 # ConsumerGroupPartitionMetadata is obsolete.
 RECORDS = re.compile(r"((Share|Streams|ConsumerGroup(?!Partition))\w*|GroupMetadata|OffsetCommit|TransactionLog)Key")
+# The history of the log to which a share partition's offsets refer.
+SHARE_HISTORY = [
+    "last_record_epoch: i32 as 20000 = -1",
+    "epochs: Vec<i32> as 20001",
+    "epoch_start_offsets: Vec<i64> as 20002",
+]
 # Millrace's tagged fields in Kafka's messages. A struct whose name several messages use is `Message.Struct`.
 EXTENSIONS = {
     "DescribeLogDirsResponse": [
@@ -48,16 +54,16 @@ EXTENSIONS = {
         "faults: crate::extensions::BrokerFaults as 20001",
     ],
     "DescribedGroup": ["last_rebalance: crate::extensions::GroupRebalance as 20000"],
-    "ReadShareGroupStateResponse.PartitionResult": ["last_record_epoch: i32 as 20000 = -1"],
-    "ShareSnapshotValue": ["last_record_epoch: i32 as 10000 = -1"],
-    "ShareUpdateValue": ["last_record_epoch: i32 as 10000 = -1"],
+    "ReadShareGroupStateResponse.PartitionResult": SHARE_HISTORY,
+    "ShareSnapshotValue": SHARE_HISTORY,
+    "ShareUpdateValue": SHARE_HISTORY,
     # Lets a producer retry across a change of coordinator.
     "TransactionLogValue": ["last_producer_epoch: i16 [1] as 10000 = -1"],
     "WritableTxnMarker": ["attempt: crate::extensions::MarkerAttempt as 20000"],
     "WriteShareGroupStateRequest.PartitionData": [
-        "last_record_epoch: i32 as 20000 = -1",
-        "truncated_epoch: i32 as 20001 = -1",
-        "truncation_offset: i64 as 20002 = -1",
+        *SHARE_HISTORY,
+        "truncated_epoch: i32 as 20003 = -1",
+        "truncation_offset: i64 as 20004 = -1",
     ],
 }
 # Tagged fields with a type from `broker/protocol/codec/src/tagged.rs`.

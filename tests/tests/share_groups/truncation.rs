@@ -47,11 +47,12 @@ fn produce(cluster: &Cluster, leader: i32, count: usize) -> Result<()> {
     Ok(())
 }
 
-fn elect_broker_3(cluster: &mut Cluster) -> Result<()> {
-    cluster.stop(2)?;
-    cluster.start_node(3)?;
+/// Stops the `leader`, and elects the stopped `successor`.
+fn elect_unclean(cluster: &mut Cluster, leader: i32, successor: i32) -> Result<()> {
+    cluster.stop(leader)?;
+    cluster.start_node(successor)?;
     let printed = millrace(cluster, "leader elect t --unclean --yes")?;
-    wait_for_leader(cluster, 3).map_err(|error| error.context(printed))
+    wait_for_leader(cluster, successor).map_err(|error| error.context(printed))
 }
 
 fn wait_for_leader(cluster: &mut Cluster, leader: i32) -> Result<()> {
@@ -81,7 +82,7 @@ fn kafkas_consumer_receives_the_records_that_replace_lost_ones() -> Result<()> {
     produce(&cluster, 2, 6)?;
     work(&cluster, 10)?;
 
-    elect_broker_3(&mut cluster)?;
+    elect_unclean(&mut cluster, 2, 3)?;
     produce(&cluster, 3, 8)?;
     work(&cluster, 8)
 }
@@ -95,7 +96,7 @@ fn only_the_states_of_lost_records_are_forgotten() -> Result<()> {
     before.acknowledge(&[range(0, 0, 1), range(2, 5, 1), range(8, 9, 1)], ACCEPT)?;
 
     // The log is still shorter than the state.
-    elect_broker_3(&mut cluster)?;
+    elect_unclean(&mut cluster, 2, 3)?;
     produce(&cluster, 3, 1)?;
     let mut after = consumer_at(&cluster, 3, "after")?;
     assert_eq!(after.fetch(&[], ACCEPT)?, [range(1, 1, 1), range(4, 4, 1)]);
@@ -108,5 +109,25 @@ fn only_the_states_of_lost_records_are_forgotten() -> Result<()> {
     wait_for_leader(&mut cluster, 3)?;
     produce(&cluster, 3, 7)?;
     assert_eq!(consumer_at(&cluster, 3, "last")?.fetch(&[], ACCEPT)?, [range(5, 11, 1)]);
+    Ok(())
+}
+
+#[test]
+fn a_second_unclean_election_brings_back_records_that_the_group_has_not_received() -> Result<()> {
+    let mut cluster = start()?;
+    produce(&cluster, 2, 6)?;
+
+    // The records of the second history have two epochs.
+    elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 2)?;
+    cluster.restart(3)?;
+    wait_for_leader(&mut cluster, 3)?;
+    produce(&cluster, 3, 2)?;
+    let mut between = consumer_at(&cluster, 3, "between")?;
+    assert_eq!(between.fetch(&[], ACCEPT)?, [range(0, 7, 1)]);
+    between.acknowledge(&[range(0, 7, 1)], ACCEPT)?;
+
+    elect_unclean(&mut cluster, 3, 2)?;
+    assert_eq!(consumer_at(&cluster, 2, "after")?.fetch(&[], ACCEPT)?, [range(4, 9, 1)]);
     Ok(())
 }

@@ -25,7 +25,7 @@ fn convert(data: &PartitionData) -> Result<StateRequest, ErrorCode> {
 fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
     let result = |(partition, outcome): (i32, Outcome)| {
         let (error_code, error_message) = status(&outcome);
-        let ShareState { state_epoch, start_offset, batches, last_record_epoch, .. } =
+        let ShareState { state_epoch, start_offset, batches, last_record_epoch, epoch_starts, .. } =
             outcome.unwrap_or(ShareState { start_offset: 0, ..ShareState::default() });
         let batches = batches.iter().map(|batch| StateBatch {
             first_offset: batch.first,
@@ -42,6 +42,8 @@ fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
             start_offset,
             state_batches: batches.collect(),
             last_record_epoch,
+            epochs: epoch_starts.epochs(),
+            epoch_start_offsets: epoch_starts.offsets(),
         }
     };
 

@@ -1,7 +1,7 @@
 //! WriteShareGroupState (KIP-932): a partition leader stores acknowledgements.
 
 use millrace_metadata::ErrorCode;
-use millrace_share::{ShareState, StateBatch, StateRequest, Truncation};
+use millrace_share::{EpochStarts, ShareState, StateBatch, StateRequest, Truncation};
 use millrace_wire::messages::write_share_group_state_request::PartitionData;
 use millrace_wire::messages::write_share_group_state_response::{PartitionResult, WriteStateResult};
 use millrace_wire::messages::{WriteShareGroupStateRequest, WriteShareGroupStateResponse};
@@ -26,8 +26,16 @@ fn convert(data: &PartitionData) -> Result<StateRequest, ErrorCode> {
         .iter()
         .map(|b| StateBatch::parse(b.first_offset, b.last_offset, b.delivery_state, b.delivery_count));
     let batches = batches.collect::<Result<_, _>>()?;
-    let change =
-        ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches, last_record_epoch };
+    let epoch_starts = EpochStarts::new(&data.epochs, &data.epoch_start_offsets);
+    let change = ShareState {
+        state_epoch,
+        leader_epoch,
+        start_offset,
+        delivery_complete_count,
+        batches,
+        last_record_epoch,
+        epoch_starts,
+    };
 
     if data.truncated_epoch < 0 {
         return Ok(StateRequest::Write(change));

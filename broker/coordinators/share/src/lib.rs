@@ -3,6 +3,7 @@
 
 mod coordinator;
 pub mod dead_letter;
+mod epoch_starts;
 mod log_batches;
 mod partition;
 mod range_map;
@@ -13,11 +14,10 @@ mod state;
 #[cfg(fuzzing)]
 pub use coordinator::fuzz;
 pub use coordinator::{CoordinatorSettings, ShareCoordinator};
+pub use epoch_starts::EpochStarts;
 pub use log_batches::{AbortedTxn, LogBatch, log_batches};
 pub use partition::{AcknowledgementBatch, Acquired, DeadLetters, Demand, Owner, SharePartition};
 pub use range_map::Span;
 pub use rules::{OffsetReset, Rules};
 pub use sessions::{Closed, FINAL_EPOCH, INITIAL_EPOCH, SessionKey, SessionView, Sessions, TopicPartition};
-pub use state::{
-    DeliveryState, ShareKey, ShareState, StateBatch, StateRequest, Stored, Truncation, UNKNOWN_EPOCH, UNKNOWN_OFFSET,
-};
+pub use state::{DeliveryState, ShareKey, ShareState, StateBatch, StateRequest, Stored, Truncation, UNKNOWN_OFFSET};

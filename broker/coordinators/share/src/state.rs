@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use millrace_metadata::{ErrorCode, TopicId};
 
+use crate::epoch_starts::EpochStarts;
 use crate::range_map::{MAX_OFFSET, Span};
 
 /// The start offset of a share partition that `share.auto.offset.reset` has not been applied to.
 pub const UNKNOWN_OFFSET: i64 = -1;
 /// The epoch of a record that is not known.
-pub const UNKNOWN_EPOCH: i32 = -1;
+const UNKNOWN_EPOCH: i32 = -1;
 
 /// Identifies a share partition. Its text form, `group:topic id:partition`, is the key in FindCoordinator.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -112,6 +113,7 @@ pub struct ShareState {
     pub batches: Vec<StateBatch>,
     /// The leader epoch of the record before [`ShareState::end_offset`]. It shows whether a log still has that record.
     pub last_record_epoch: i32,
+    pub epoch_starts: EpochStarts,
 }
 
 impl Default for ShareState {
@@ -124,6 +126,7 @@ impl Default for ShareState {
             delivery_complete_count: -1,
             batches: Vec::new(),
             last_record_epoch: UNKNOWN_EPOCH,
+            epoch_starts: EpochStarts::default(),
         }
     }
 }
@@ -165,9 +168,19 @@ pub struct Truncation {
 }
 
 impl Truncation {
+    /// What a log has lost of `state`. Its last epoch up to [`ShareState::last_record_epoch`] is `epoch`, which ends at
+    /// `end_offset`.
+    pub fn find(state: &ShareState, epoch: i32, end_offset: i64) -> Option<Truncation> {
+        let missed = state.epoch_starts.first_offset_between(epoch, state.last_record_epoch);
+        let end_offset = missed.map_or(end_offset, |missed| missed.min(end_offset));
+        let truncation = Truncation { epoch: state.last_record_epoch, end_offset };
+
+        truncation.applies_to(state).then_some(truncation)
+    }
+
     /// Whether `state` has records that the log has lost. Later records have other epochs, so this is false for good
     /// once the state has been truncated.
-    pub fn applies_to(self, state: &ShareState) -> bool {
+    pub(crate) fn applies_to(self, state: &ShareState) -> bool {
         self.epoch >= 0 && self.epoch == state.last_record_epoch && (0..state.end_offset()).contains(&self.end_offset)
     }
 }

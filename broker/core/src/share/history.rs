@@ -4,40 +4,53 @@
 use millrace_metadata::ErrorCode;
 use millrace_metadata::features::{MILLRACE_VERSION, SHARE_RECORD_EPOCHS};
 use millrace_replica::ReadError;
-use millrace_share::{ShareState, Truncation};
+use millrace_share::{EpochStarts, ShareState, Truncation};
 
 use crate::Broker;
 use crate::share::partitions::Hosted;
 
-/// Adds the epoch of its last record to a state that is about to be written.
-pub async fn with_last_record_epoch(
-    broker: &Broker,
-    hosted: &Hosted,
-    mut state: ShareState,
-) -> Result<ShareState, ErrorCode> {
-    if broker.image().level(MILLRACE_VERSION) < SHARE_RECORD_EPOCHS {
-        return Ok(state);
-    }
-
-    // A reset can put the start offset beyond the log's end.
-    if (1..=hosted.replica.log_end_offset()).contains(&state.end_offset()) {
-        state.last_record_epoch = hosted.replica.epoch_of(state.end_offset() - 1).await.map_err(consumer_error)?;
-    }
-
-    // Checked last, because a replica that has lost its leadership may have truncated its log.
-    if hosted.is_led() { Ok(state) } else { Err(ErrorCode::NotLeaderOrFollower) }
+/// The log of a share partition, for as long as this broker leads it.
+pub struct History<'a> {
+    broker: &'a Broker,
+    hosted: &'a Hosted,
+    epoch_starts: EpochStarts,
 }
 
-/// Where the log has diverged from the records of `stored`, if it has.
-pub async fn find_truncation(hosted: &Hosted, stored: &ShareState) -> Result<Option<Truncation>, ErrorCode> {
-    let epoch = stored.last_record_epoch;
-    if epoch < 0 {
-        return Ok(None);
+impl<'a> History<'a> {
+    pub async fn load(broker: &'a Broker, hosted: &'a Hosted) -> Result<History<'a>, ErrorCode> {
+        let ends = hosted.replica.epoch_ends_before_unclean_election(EpochStarts::MAX_EPOCHS).await;
+        let ends = ends.map_err(consumer_error)?;
+        let epoch_starts = ends.iter().map(|before| (before.epoch + 1, before.end)).collect();
+        Ok(History { broker, hosted, epoch_starts })
     }
 
-    let found = hosted.replica.end_offset_for_epoch(stored.leader_epoch, epoch).await.map_err(consumer_error)?;
-    let truncation = Truncation { epoch, end_offset: found.end };
-    Ok(Some(truncation).filter(|truncation| truncation.applies_to(stored)))
+    /// Completes a state that is about to be written.
+    pub async fn describe(&self, mut state: ShareState) -> Result<ShareState, ErrorCode> {
+        if self.broker.image().level(MILLRACE_VERSION) < SHARE_RECORD_EPOCHS {
+            return Ok(state);
+        }
+
+        let replica = &self.hosted.replica;
+        state.epoch_starts = self.epoch_starts;
+        // A reset can put the start offset beyond the log's end.
+        if (1..=replica.log_end_offset()).contains(&state.end_offset()) {
+            state.last_record_epoch = replica.epoch_of(state.end_offset() - 1).await.map_err(consumer_error)?;
+        }
+
+        // Checked last, because a replica that has lost its leadership may have truncated its log.
+        if self.hosted.is_led() { Ok(state) } else { Err(ErrorCode::NotLeaderOrFollower) }
+    }
+
+    /// Where the log has diverged from the records of `stored`, if it has.
+    pub async fn find_truncation(&self, stored: &ShareState) -> Result<Option<Truncation>, ErrorCode> {
+        if stored.last_record_epoch < 0 {
+            return Ok(None);
+        }
+
+        let found = self.hosted.replica.end_offset_for_epoch(stored.leader_epoch, stored.last_record_epoch).await;
+        let found = found.map_err(consumer_error)?;
+        Ok(Truncation::find(stored, found.epoch, found.end))
+    }
 }
 
 /// An error after which consumers fetch again.

@@ -6,7 +6,7 @@ use millrace_metadata::ErrorCode;
 use millrace_replica::{Isolation, OffsetQuery, OffsetSpec, ReadError};
 use millrace_share::{OffsetReset, SharePartition, ShareState, StateRequest};
 
-use super::history::{consumer_error, find_truncation, with_last_record_epoch};
+use super::history::{History, consumer_error};
 use super::{dead_letters, persister};
 use crate::Broker;
 use crate::share::partitions::Hosted;
@@ -22,8 +22,8 @@ const RESET_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Returns the error for requests that still use the partition.
 pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
-    let is_new = match load(broker, hosted).await {
-        Ok(is_new) => is_new,
+    let (history, is_new) = match load(broker, hosted).await {
+        Ok(loaded) => loaded,
         Err(error) => {
             // Consumers fetch again at once.
             tokio::time::sleep(RETRY_BACKOFF).await;
@@ -49,13 +49,13 @@ pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
     };
 
     tokio::select! {
-        error = write_changes(broker, hosted) => error,
+        error = write_changes(broker, hosted, &history) => error,
         never = background => match never {},
     }
 }
 
-/// Returns whether the start offset comes from `share.auto.offset.reset`.
-async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
+/// Also returns whether the start offset comes from `share.auto.offset.reset`.
+async fn load<'a>(broker: &'a Broker, hosted: &'a Hosted) -> Result<(History<'a>, bool), ErrorCode> {
     let leader_epoch = hosted.replica.leader_epoch();
     // Checked after reading the epoch, which could otherwise be that of another leader.
     if !hosted.is_led() {
@@ -63,14 +63,15 @@ async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
     }
 
     let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
-    if let Some(truncation) = find_truncation(hosted, &state).await? {
+    let history = History::load(broker, hosted).await?;
+    if let Some(truncation) = history.find_truncation(&state).await? {
         tracing::info!(
             key = %hosted.key,
             from = state.end_offset(),
             to = truncation.end_offset,
             "the log has lost records that the share group had received; moving its position back"
         );
-        state = with_last_record_epoch(broker, hosted, state.truncated(truncation.end_offset)).await?;
+        state = history.describe(state.truncated(truncation.end_offset)).await?;
         call(broker, hosted, &StateRequest::Truncate(truncation, state.clone())).await?;
     }
 
@@ -83,7 +84,7 @@ async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
     let mut inner = hosted.inner.lock();
     inner.state = Some(SharePartition::load(&state, &rules));
     inner.wake_fetches();
-    Ok(is_new)
+    Ok((history, is_new))
 }
 
 async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> Result<i64, ErrorCode> {
@@ -107,7 +108,7 @@ async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> R
 }
 
 /// Keeps one write in flight. Changes made in the meantime form the next.
-async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
+async fn write_changes(broker: &Broker, hosted: &Hosted, history: &History<'_>) -> ErrorCode {
     loop {
         let write = {
             let inner = &mut *hosted.inner.lock();
@@ -125,15 +126,15 @@ async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             continue;
         };
 
-        match store(broker, hosted, change).await {
+        match store(broker, hosted, history, change).await {
             Ok(()) => hosted.confirm(version),
             Err(error) => return error,
         }
     }
 }
 
-async fn store(broker: &Broker, hosted: &Hosted, change: ShareState) -> Result<(), ErrorCode> {
-    let change = with_last_record_epoch(broker, hosted, change).await?;
+async fn store(broker: &Broker, hosted: &Hosted, history: &History<'_>, change: ShareState) -> Result<(), ErrorCode> {
+    let change = history.describe(change).await?;
     call(broker, hosted, &StateRequest::Write(change)).await.map(drop)
 }
 

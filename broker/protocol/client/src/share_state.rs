@@ -1,7 +1,7 @@
 //! The requests from brokers to share coordinators, for one share partition each.
 
 use millrace_metadata::{ApiError, ErrorCode};
-use millrace_share::{ShareKey, ShareState, StateBatch, StateRequest, Truncation};
+use millrace_share::{EpochStarts, ShareKey, ShareState, StateBatch, StateRequest, Truncation};
 use millrace_wire::messages::{
     delete_share_group_state_request as delete, initialize_share_group_state_request as initialize,
     read_share_group_state_request as read, read_share_group_state_summary_request as summary,
@@ -57,6 +57,7 @@ pub async fn send(
             state.state_epoch = found.state_epoch;
             state.start_offset = found.start_offset;
             state.last_record_epoch = found.last_record_epoch;
+            state.epoch_starts = EpochStarts::new(&found.epochs, &found.epoch_start_offsets);
         }
         StateRequest::Write(ref change) => {
             exchange!(write::{WriteShareGroupStateRequest, WriteStateData}, written(partition, change));
@@ -103,6 +104,8 @@ fn written(partition: i32, change: &ShareState) -> write::PartitionData {
         delivery_complete_count,
         state_batches: state_batches.collect(),
         last_record_epoch,
+        epochs: change.epoch_starts.epochs(),
+        epoch_start_offsets: change.epoch_starts.offsets(),
         ..write::PartitionData::default()
     }
 }

@@ -519,6 +519,17 @@ impl Partition {
         if self.is_leader() { epoch } else { -1 }
     }
 
+    /// The ends of the last `limit` epochs before the last unclean election, ascending.
+    pub async fn epoch_ends_before_unclean_election(&self, limit: usize) -> Result<Vec<EpochEnd>, ReadError> {
+        let unclean_epoch = self.locked_state().unclean_epoch;
+        if unclean_epoch <= 0 {
+            return Ok(Vec::new());
+        }
+
+        let log = self.log().clone();
+        run_blocking(move || Ok(log.epoch_ends(unclean_epoch, limit)?)).await
+    }
+
     /// The end offset of `epoch` in this log; (−1, −1) if unknown.
     pub async fn end_offset_for_epoch(&self, current_leader_epoch: i32, epoch: i32) -> Result<EpochEnd, ReadError> {
         self.check_leader(current_leader_epoch)?;

@@ -13,11 +13,12 @@ use millrace_schema::records::{
 };
 use millrace_schema::{DecodeError, Reader, RecordKey, RecordValue};
 
+use crate::epoch_starts::EpochStarts;
 use crate::state::{ShareKey, ShareState, StateBatch};
 
 /// The encoded size of a state batch, and an upper bound on the rest of a record and its batch, without the group id.
 pub const STATE_BATCH_BYTES: usize = 20;
-pub const FIXED_BYTES: usize = 256;
+pub const FIXED_BYTES: usize = 384;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -68,8 +69,8 @@ pub fn put(records: &mut Records, kind: Kind, key: &ShareKey, snapshot_epoch: i3
 }
 
 fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareState, wall_ms: i64) {
-    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches, last_record_epoch } =
-        state;
+    let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, last_record_epoch, .. } = state;
+    let ShareState { batches, epoch_starts, .. } = state;
     match kind {
         Kind::Snapshot => ShareSnapshotValue {
             snapshot_epoch,
@@ -81,6 +82,8 @@ fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareSta
             write_timestamp: wall_ms,
             state_batches: batches!(to share_snapshot_value, batches),
             last_record_epoch,
+            epochs: epoch_starts.epochs(),
+            epoch_start_offsets: epoch_starts.offsets(),
         }
         .encode(out),
         Kind::Update => ShareUpdateValue {
@@ -90,6 +93,8 @@ fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareSta
             delivery_complete_count,
             state_batches: batches!(to share_update_value, batches),
             last_record_epoch,
+            epochs: epoch_starts.epochs(),
+            epoch_start_offsets: epoch_starts.offsets(),
         }
         .encode(out),
     }
@@ -123,6 +128,7 @@ pub fn decode_value(kind: Kind, bytes: Bytes) -> Result<Value, DecodeError> {
                 delivery_complete_count: $value.delivery_complete_count,
                 batches: batches!(from $value),
                 last_record_epoch: $value.last_record_epoch,
+                epoch_starts: EpochStarts::new(&$value.epochs, &$value.epoch_start_offsets),
             })
         };
     }

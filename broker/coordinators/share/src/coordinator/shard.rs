@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 
 use super::entry::Entry;
 use super::records::{self, FIXED_BYTES, Kind, STATE_BATCH_BYTES};
-use crate::state::{ShareKey, ShareState, StateRequest, Truncation, UNKNOWN_EPOCH, UNKNOWN_OFFSET};
+use crate::state::{ShareKey, ShareState, StateRequest, Truncation, UNKNOWN_OFFSET};
 
 /// An update repeats the changes since the snapshot. A new snapshot is written when they have more batches than this,
 /// or half as many as the state.
@@ -124,8 +124,7 @@ impl Shard {
             leader_epoch: old.map_or(0, |old| old.summary.leader_epoch),
             start_offset: start_offset.max(UNKNOWN_OFFSET),
             delivery_complete_count: if start_offset < 0 { -1 } else { 0 },
-            batches: Vec::new(),
-            last_record_epoch: UNKNOWN_EPOCH,
+            ..ShareState::default()
         };
 
         let snapshot_epoch = old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1));

@@ -11,7 +11,7 @@ pub use delivery::Owner;
 
 use crate::range_map::{MAX_OFFSET, RangeMap, Span};
 use crate::rules::Rules;
-use crate::state::{ShareState, Stored, UNKNOWN_EPOCH};
+use crate::state::{ShareState, Stored};
 use delivery::{Delivery, Phase};
 
 /// Records that wait for the dead-letter topic: their delivery count, and whether a consumer rejected them.
@@ -76,7 +76,7 @@ impl SharePartition {
     }
 
     /// The changes since the last call, and the version that is durable once they are. The caller must store each write
-    /// before the next, or drop the partition. It also adds the epoch of the last record.
+    /// before the next, or drop the partition. It also adds the history of the log.
     pub fn take_write(&mut self) -> Option<(u64, ShareState)> {
         if !self.needs_write() {
             return None;
@@ -90,7 +90,7 @@ impl SharePartition {
             start_offset: self.start_offset,
             delivery_complete_count: finished.try_into().unwrap_or(i32::MAX),
             batches: std::mem::take(&mut self.unwritten).spans().to_vec(),
-            last_record_epoch: UNKNOWN_EPOCH,
+            ..ShareState::default()
         };
         Some((self.version, write))
     }

@@ -21,7 +21,9 @@ pub mod share_snapshot_value {
             create_timestamp: i64,
             write_timestamp: i64,
             state_batches: Vec<StateBatch>,
-            last_record_epoch: i32 as 10000 = -1,
+            last_record_epoch: i32 as 20000 = -1,
+            epochs: Vec<i32> as 20001,
+            epoch_start_offsets: Vec<i64> as 20002,
         }
         StateBatch {
             first_offset: i64,

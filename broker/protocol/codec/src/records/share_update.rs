@@ -18,7 +18,9 @@ pub mod share_update_value {
             start_offset: i64,
             delivery_complete_count: i32 as 0 = -1,
             state_batches: Vec<StateBatch>,
-            last_record_epoch: i32 as 10000 = -1,
+            last_record_epoch: i32 as 20000 = -1,
+            epochs: Vec<i32> as 20001,
+            epoch_start_offsets: Vec<i64> as 20002,
         }
         StateBatch {
             first_offset: i64,

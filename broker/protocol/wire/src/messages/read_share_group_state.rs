@@ -34,6 +34,8 @@ pub mod read_share_group_state_response {
             start_offset: i64,
             state_batches: Vec<StateBatch>,
             last_record_epoch: i32 as 20000 = -1,
+            epochs: Vec<i32> as 20001,
+            epoch_start_offsets: Vec<i64> as 20002,
         }
         StateBatch {
             first_offset: i64,

@@ -18,8 +18,10 @@ pub mod write_share_group_state_request {
             delivery_complete_count: i32 [1] = -1,
             state_batches: Vec<StateBatch>,
             last_record_epoch: i32 as 20000 = -1,
-            truncated_epoch: i32 as 20001 = -1,
-            truncation_offset: i64 as 20002 = -1,
+            epochs: Vec<i32> as 20001,
+            epoch_start_offsets: Vec<i64> as 20002,
+            truncated_epoch: i32 as 20003 = -1,
+            truncation_offset: i64 as 20004 = -1,
         }
         StateBatch {
             first_offset: i64,

@@ -13,6 +13,7 @@ use millrace_metadata::{ErrorCode, Image, TopicId};
 use tokio::sync::watch;
 
 use super::shard::{CoordinatorSettings, Shard};
+use crate::epoch_starts::EpochStarts;
 use crate::state::{ShareKey, ShareState, StateBatch, StateRequest, Truncation};
 
 const TOPIC: TopicId = TopicId([7; 16]);
@@ -96,6 +97,26 @@ fn the_epoch_is_that_of_the_last_record_in_any_order_of_writes() {
         h.execute(StateRequest::Write(change.clone())).unwrap();
         h.fail_over(h.log.len());
         assert_eq!(h.state().unwrap().last_record_epoch, epoch, "{change:?}");
+    }
+}
+
+#[test]
+fn a_log_that_has_missed_an_unclean_election_diverges_there_at_the_latest() {
+    let state = ShareState { epoch_starts: EpochStarts::new(&[4, 6, 7], &[5, 8, 2]), ..accept(13, &[], 6) };
+
+    // The log's last epoch up to 6, and its end. Epoch 7 belongs to a history that the state has left.
+    for (epoch, end_offset, expected) in [
+        (6, 13, None),
+        (6, 11, Some(11)),
+        (4, 7, Some(7)),
+        (4, 9, Some(8)),
+        (1, 10, Some(5)),
+        (1, 20, Some(5)),
+        (1, 3, Some(3)),
+        (-1, -1, None),
+    ] {
+        let found = Truncation::find(&state, epoch, end_offset);
+        assert_eq!(found.map(|truncation| truncation.end_offset), expected, "{epoch} {end_offset}");
     }
 }
 
@@ -191,7 +212,9 @@ fn the_stored_format_is_stable() {
     let stored = Vec::from_iter(h.log.iter().map(|(key, value)| format!("{key:x} {:x}", value.as_ref().unwrap())));
     assert_eq!(stored, [format!("0000{key} {snapshot}"), format!("0001{key} {update}")]);
 
-    h.execute(StateRequest::Write(accept(7, &[], 2))).unwrap();
+    let epoch_starts = EpochStarts::new(&[1], &[3]);
+    h.execute(StateRequest::Write(ShareState { epoch_starts, ..accept(7, &[], 2) })).unwrap();
     let last = format!("{:x}", h.log.last().unwrap().1.as_ref().unwrap());
-    assert!(last.ends_with("904e0400000002"), "tag 10000 has the epoch: {last}");
+    assert!(last.ends_with(concat!("a09c010400000002", "a19c01050200000001", "a29c0109020000000000000003")), "{last}");
+    h.fail_over(h.log.len());
 }

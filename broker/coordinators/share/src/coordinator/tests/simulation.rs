@@ -204,9 +204,8 @@ impl World {
 
         let epoch = state.last_record_epoch;
         let end_offset = self.epoch_starts.range(epoch + 1..).next().map_or(i64::MAX, |(_, start)| *start);
-        let truncation = Truncation { epoch, end_offset };
-        if truncation.applies_to(&state) {
-            state = self.with_last_record_epoch(state.truncated(end_offset));
+        if let Some(truncation) = Truncation::find(&state, epoch, end_offset) {
+            state = self.with_last_record_epoch(state.truncated(truncation.end_offset));
             self.sent.push(StateRequest::Truncate(truncation, state.clone()));
             self.coordinator.execute(StateRequest::Truncate(truncation, state.clone())).unwrap();
         }
