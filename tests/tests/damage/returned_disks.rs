@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest, TopicName};
-use millrace_tests::cluster::Cluster;
+use millrace_tests::cluster::{Cluster, NewTopic};
 use millrace_tests::harness::preloaded_library;
 use rustix::io::Errno;
 
@@ -90,10 +90,12 @@ fn an_exceeded_disk_quota_takes_the_directory_offline_until_a_restart() -> Resul
     move_to_second_dir(&mut cluster)?;
     put(&cluster, &[("kept", Some("1"))])?;
 
-    // Each new log syncs the WAL of its directory.
+    // Each new log syncs the WAL of its directory. The first sync succeeds, so the second disk needs several logs.
     std::fs::write(&pool_full, "")?;
     for number in 0..8 {
-        cluster.connect_long_timeout(1)?.create_topic(&format!("other-{number}"), 2, &[])?;
+        let name = &format!("other-{number}");
+        let topic = NewTopic { name, partitions: -1, replicas: -1, assignment: vec![vec![1]; 2], configs: Vec::new() };
+        cluster.connect_long_timeout(1)?.create(&topic)?;
     }
     cluster.wait("an offline directory", TIMEOUT, |cluster| {
         let response = cluster.connect(1)?.request(2, &DescribeLogDirsRequest::default().with_topics(None))?;
