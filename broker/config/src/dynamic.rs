@@ -164,6 +164,8 @@ impl LiveConfig {
         });
 
         self.dynamic.store(Arc::new(dynamic));
+        // Last, because subscribers also read the dynamic values, and would otherwise miss this change.
+        self.changes.send_replace(self.current.load_full());
         changed.unwrap_or(false)
     }
 
@@ -176,8 +178,7 @@ impl LiveConfig {
         let config = Arc::new(outcome.config);
         self.applied.store(Arc::new(values.clone()));
         let changed = *config != *self.current.load_full();
-        self.current.store(config.clone());
-        self.changes.send_replace(config);
+        self.current.store(config);
         Ok(changed)
     }
 
