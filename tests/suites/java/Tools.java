@@ -11,6 +11,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.kafka.common.utils.internals.Exit;
 
@@ -237,6 +238,15 @@ public final class Tools {
         tool("group_delete", "successful", type, s, ADDRESS, "--delete", "--group", g);
     }
 
+    /** The highest level of `millrace.version` that the broker supports. A new cluster starts at it. */
+    private static String highestLevel() throws Exception {
+        String features = run(TOOLS + "FeatureCommand", List.of("--bootstrap-server", ADDRESS, "describe"), new byte[0]);
+        Matcher level = Pattern.compile("millrace\\.version\\s.*?SupportedMaxVersion: (\\d+)").matcher(features);
+        if (!level.find()) throw new Exception("no millrace.version in: " + features);
+
+        return level.group(1);
+    }
+
     private static void cluster() throws Exception {
         String s = "--bootstrap-server";
         tool("api_versions", "Produce\\(0\\): .*usable", TOOLS + "BrokerApiVersionsCommand", s, ADDRESS);
@@ -252,9 +262,10 @@ public final class Tools {
         tool("quorum_replication_readable", "ms ago", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "describe", "--replication", "--human-readable");
         refused("quorum_remove_unknown", "VoterNotFound|is not a voter", TOOLS + "MetadataQuorumCommand", s, ADDRESS, "remove-controller", "--controller-id", 99, "--controller-directory-id", "4L6g3nShT-eMCtK--X86sw");
         tool("features", "metadata.version\\s.*FinalizedVersionLevel: 4.3-IV0", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
-        tool("features_own_describe", "millrace.version\\s+SupportedMinVersion: 0\\s+SupportedMaxVersion: 23\\s+FinalizedVersionLevel: 23\\s", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
-        tool("features_own_upgrade", "millrace.version was upgraded to 23", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=23");
-        tool("features_dry_run", "millrace.version can be upgraded to 23", TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=23", "--dry-run");
+        String level = highestLevel();
+        tool("features_own_describe", "millrace.version\\s+SupportedMinVersion: 0\\s+SupportedMaxVersion: " + level + "\\s+FinalizedVersionLevel: " + level + "\\s", TOOLS + "FeatureCommand", s, ADDRESS, "describe");
+        tool("features_own_upgrade", "millrace.version was upgraded to " + level, TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=" + level);
+        tool("features_dry_run", "millrace.version can be upgraded to " + level, TOOLS + "FeatureCommand", s, ADDRESS, "upgrade", "--feature", "millrace.version=" + level, "--dry-run");
         refused("features_downgrade_own", "millrace.version", TOOLS + "FeatureCommand", s, ADDRESS, "downgrade", "--feature", "millrace.version=1");
         tool("features_disable_dry_run", "eligible.leader.replicas.version can be disabled", TOOLS + "FeatureCommand", s, ADDRESS, "disable", "--feature", "eligible.leader.replicas.version", "--dry-run");
         Path election = file("{\"partitions\":[{\"topic\":\"" + TOPIC + "\",\"partition\":0}]}");
