@@ -35,6 +35,20 @@ fn has_value((_, rec): &(i64, &Rec)) -> bool {
     rec.commits.is_none() && !rec.is_tombstone && !rec.is_absent()
 }
 
+/// The records that the bucket's compaction must remove. It cannot use a marker that lies behind a hanging transaction,
+/// because uploads stop there, and a restore would abort the marker's transaction.
+fn overwritten(log: &[Rec]) -> Vec<(i64, u64, i64)> {
+    let stable = |log: &[Rec]| decisions(log).into_iter().map_while(|decision| decision);
+    let uploaded = &log[..stable(log).count()];
+    let decided = || (0..).zip(uploaded).zip(stable(uploaded));
+
+    let committed = decided().filter(|(_, is_committed)| *is_committed);
+    let latest: BTreeMap<u64, i64> = committed.map(|((offset, rec), _)| (rec.key, offset)).collect();
+    let is_overwritten = |(offset, rec): &(i64, &Rec)| latest.get(&rec.key).is_some_and(|last| last > offset);
+
+    decided().map(|(record, _)| record).filter(is_overwritten).filter(has_value).map(identify).collect()
+}
+
 impl Garbage {
     pub fn now(uploads: &Uploads, image: &Image, check: &Checker) -> Garbage {
         let reachable = uploads.reachable(image);
@@ -70,16 +84,11 @@ impl Garbage {
             _ => return garbage,
         };
 
-        let log = || (0..).zip(&history.committed);
-        garbage.trimmed.extend(log().filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
+        let log = (0..).zip(&history.committed);
+        garbage.trimmed.extend(log.filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
         // Only a leader compacts.
         if topic == Some(COMPACTED) && image.partition_by_id(tp).is_some_and(|known| known.has_leader()) {
-            let decisions = decisions(&history.committed);
-            let decided = || log().take_while(|(offset, _)| decisions[*offset as usize].is_some());
-            let committed = decided().filter(|(offset, _)| decisions[*offset as usize] == Some(true));
-            let latest: BTreeMap<u64, i64> = committed.map(|(offset, rec)| (rec.key, offset)).collect();
-            let overwritten = decided().filter(|(offset, rec)| latest.get(&rec.key).is_some_and(|last| last > offset));
-            garbage.records.extend(overwritten.filter(has_value).map(identify));
+            garbage.records.extend(overwritten(&history.committed));
         }
         garbage
     }
@@ -110,5 +119,24 @@ impl Garbage {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_transactions::ProducerEpoch;
+
+    use super::*;
+
+    #[test]
+    fn only_a_marker_behind_a_hanging_transaction_excuses_an_overwritten_record() {
+        let plain = Rec { epoch: 0, key: 1, ..Rec::ABSENT };
+        let of = |id| Rec { producer: Some(ProducerEpoch { id, epoch: 0 }), ..plain };
+        let commit = |id| Rec { commits: Some(true), key: 0, ..of(id) };
+        let offsets = |log: &[Rec]| Vec::from_iter(overwritten(log).iter().map(|(offset, ..)| *offset));
+
+        assert_eq!(offsets(&[plain, plain, of(1), of(2), commit(1)]), [0]);
+        assert_eq!(offsets(&[plain, plain, of(1), commit(1), of(2)]), [0, 1]);
+        assert_eq!(offsets(&[plain, plain, of(1), of(2), commit(1), commit(2)]), [0, 1, 2]);
     }
 }
