@@ -6,22 +6,29 @@ use std::convert::Infallible;
 use std::ops::Range;
 
 use regex_syntax::ast::{
-    self, AssertionKind, Ast, ClassPerl, ClassPerlKind, ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag,
-    FlagsItemKind, Span, Visitor,
+    self, Assertion, AssertionKind, Ast, ClassPerl, ClassPerlKind, ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag,
+    FlagsItemKind, Literal, LiteralKind, Span, SpecialLiteralKind, Visitor,
 };
+
+use super::java_case::Folding;
 
 /// Java's names of the POSIX classes.
 const POSIX_CLASSES: [&str; 13] = [
     "ASCII", "Alnum", "Alpha", "Blank", "Cntrl", "Digit", "Graph", "Lower", "Print", "Punct", "Space", "Upper",
     "XDigit",
 ];
+/// Under `(?i)`, these classes match letters of any case.
+const CASE_CATEGORIES: [&str; 3] = ["Ll", "Lt", "Lu"];
+const CASE_PROPERTIES: [&str; 4] = ["IsLowercase", "IsUppercase", "Lower", "Upper"];
+/// Java's `\v`.
+const VERTICAL_SPACE: &str = r"[\n-\r\x{85}\x{2028}\x{2029}]";
 /// Java's `.` excludes all line terminators.
 const DOT: &str = r"[^\n\r\x{85}\x{2028}\x{2029}]";
 
 /// Returns an invalid pattern unchanged.
 pub fn translate(pattern: &str) -> String {
     let Ok(parsed) = ast::parse::Parser::new().parse(pattern) else { return pattern.to_owned() };
-    let Ok(edits) = ast::visit(&parsed, Translator::default());
+    let Ok(edits) = ast::visit(&parsed, Translator { pattern, ..Translator::default() });
 
     let mut translated = String::new();
     let mut copied = 0;
@@ -43,7 +50,8 @@ struct Flags {
 }
 
 #[derive(Default)]
-struct Translator {
+struct Translator<'a> {
+    pattern: &'a str,
     flags: Flags,
     /// The flags outside each open group.
     outer: Vec<Flags>,
@@ -51,21 +59,21 @@ struct Translator {
     edits: Vec<(Range<usize>, String)>,
 }
 
-impl Translator {
-    fn folds_only_ascii(&self) -> bool {
-        self.flags.ignores_case && !self.flags.has_unicode_case && !self.flags.has_unicode_classes
+impl Translator<'_> {
+    fn folding(&self) -> Option<Folding> {
+        let folding = if self.flags.has_unicode_case { Folding::Unicode } else { Folding::Ascii };
+        self.flags.ignores_case.then_some(folding)
     }
 
     fn replace(&mut self, span: Span, text: impl Into<String>) {
         self.edits.push((span.start.offset..span.end.offset, text.into()));
     }
 
-    fn insert(&mut self, at: ast::Position, text: impl Into<String>) {
-        self.replace(Span::splat(at), text);
-    }
-
-    fn set_flags(&mut self, flags: &ast::Flags) {
+    /// Returns the flags that `regex` must see. It never folds case, because the translation lists every case.
+    fn set_flags(&mut self, flags: &ast::Flags) -> String {
+        let mut passed = String::new();
         let mut is_on = true;
+
         for item in &flags.items {
             match item.kind {
                 FlagsItemKind::Negation => is_on = false,
@@ -74,72 +82,75 @@ impl Translator {
                 FlagsItemKind::Flag(Flag::Unicode) => self.flags.has_unicode_case = is_on,
                 FlagsItemKind::Flag(Flag::SwapGreed) => {
                     self.flags.has_unicode_classes = is_on;
-                    // `regex` would make all repetitions lazy. `R` only adds CR to its line terminators.
-                    self.replace(item.span, "R");
+                    self.flags.has_unicode_case = is_on;
                 }
                 FlagsItemKind::Flag(_) => {}
             }
+
+            if !matches!(item.kind, FlagsItemKind::Flag(Flag::CaseInsensitive | Flag::Unicode | Flag::SwapGreed)) {
+                passed += &self.pattern[item.span.start.offset..item.span.end.offset];
+            }
         }
+        passed.trim_end_matches('-').to_owned()
     }
 
     /// Replaces a class by the ASCII one, in a form that is valid both within brackets and outside.
     fn restrict(&mut self, span: Span, name: &str, is_negated: bool) {
-        if !self.flags.has_unicode_classes {
-            self.replace(span, format!("[[:{}{name}:]]", if is_negated { "^" } else { "" }));
-        }
+        self.replace(span, format!("[[:{}{name}:]]", if is_negated { "^" } else { "" }));
     }
 
-    fn restrict_perl(&mut self, class: &ClassPerl) {
+    fn translate_perl_class(&mut self, class: &ClassPerl) {
         let name = match class.kind {
             ClassPerlKind::Digit => "digit",
             ClassPerlKind::Space => "space",
             ClassPerlKind::Word => "word",
         };
-        self.restrict(class.span, name, class.negated);
-    }
-
-    fn restrict_posix(&mut self, class: &ClassUnicode) {
-        let name = match posix_name(class) {
-            Some("Lower" | "Upper") if self.flags.ignores_case => "Alpha",
-            Some(name) => name,
-            None => return,
-        };
-        self.restrict(class.span, &name.to_ascii_lowercase(), class.is_negated());
-    }
-
-    /// Adds the other case of the ASCII letters in `first..=last` to the class in which `span` lies.
-    fn add_other_case(&mut self, span: Span, first: char, last: char) {
-        if !self.folds_only_ascii() {
-            return;
-        }
-
-        let letters = ('A'..='z').filter(|letter| letter.is_ascii_alphabetic() && (first..=last).contains(letter));
-        self.insert(span.end, String::from_iter(letters.map(other_case)));
-    }
-
-    /// Whether `regex` must match this node with its case, because it lists both cases itself.
-    fn needs_exact_case(&self, node: &Ast) -> bool {
-        match node {
-            Ast::Literal(_) | Ast::ClassBracketed(_) => self.folds_only_ascii(),
-            Ast::ClassPerl(_) => self.flags.ignores_case,
-            Ast::ClassUnicode(class) => {
-                self.flags.ignores_case && !self.flags.has_unicode_classes && posix_name(class).is_some()
-            }
-            _ => false,
+        if !self.flags.has_unicode_classes {
+            self.restrict(class.span, name, class.negated);
         }
     }
+
+    fn translate_named_class(&mut self, class: &ClassUnicode) {
+        let ClassUnicodeKind::Named(name) = &class.kind else { return };
+        let name = name.as_str();
+        let escape = if class.is_negated() { 'P' } else { 'p' };
+        let is_case_property = self.flags.ignores_case && CASE_PROPERTIES.contains(&name);
+
+        if POSIX_CLASSES.contains(&name) && !self.flags.has_unicode_classes {
+            let name = if is_case_property { "Alpha" } else { name };
+            self.restrict(class.span, &name.to_ascii_lowercase(), class.is_negated());
+        } else if is_case_property {
+            self.replace(class.span, format!(r"\{escape}{{Cased}}"));
+        } else if self.flags.ignores_case && CASE_CATEGORIES.contains(&name.trim_start_matches("Is")) {
+            self.replace(class.span, format!(r"\{escape}{{LC}}"));
+        }
+    }
+
+    /// The result is valid both within brackets and outside.
+    fn translate_literal(&mut self, literal: &Literal) {
+        if literal.kind == LiteralKind::Special(SpecialLiteralKind::VerticalTab) {
+            return self.replace(literal.span, VERTICAL_SPACE);
+        }
+
+        let cases = self.folding().map(|folding| folding.cases_of(literal.c)).unwrap_or_default();
+        if !cases.is_empty() {
+            self.replace(literal.span, format!("[{cases}]"));
+        }
+    }
+
+    fn translate_assertion(&mut self, assertion: &Assertion) {
+        let has_ascii_words = !self.flags.has_unicode_classes;
+        match assertion.kind {
+            AssertionKind::WordBoundary if has_ascii_words => self.replace(assertion.span, r"(?-u:\b)"),
+            AssertionKind::NotWordBoundary if has_ascii_words => self.replace(assertion.span, r"(?-u:\B)"),
+            AssertionKind::WordBoundaryStartAngle => self.replace(assertion.span, "<"),
+            AssertionKind::WordBoundaryEndAngle => self.replace(assertion.span, ">"),
+            _ => {}
+        }
+    }
 }
 
-fn posix_name(class: &ClassUnicode) -> Option<&'static str> {
-    let ClassUnicodeKind::Named(name) = &class.kind else { return None };
-    POSIX_CLASSES.into_iter().find(|posix| posix == name)
-}
-
-fn other_case(letter: char) -> char {
-    if letter.is_ascii_lowercase() { letter.to_ascii_uppercase() } else { letter.to_ascii_lowercase() }
-}
-
-impl Visitor for Translator {
+impl Visitor for Translator<'_> {
     type Output = Vec<(Range<usize>, String)>;
     type Err = Infallible;
 
@@ -148,38 +159,29 @@ impl Visitor for Translator {
     }
 
     fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
-        if self.needs_exact_case(node) {
-            self.insert(node.span().start, "(?-i:");
-        }
-
         match node {
-            Ast::Flags(set) => self.set_flags(&set.flags),
+            Ast::Flags(set) => {
+                let passed = self.set_flags(&set.flags);
+                self.replace(set.span, if passed.is_empty() { "(?:)".to_owned() } else { format!("(?{passed})") });
+            }
             Ast::Group(group) => {
                 self.outer.push(self.flags);
                 if let Some(flags) = group.flags() {
-                    self.set_flags(flags);
+                    let passed = self.set_flags(flags);
+                    self.replace(flags.span, passed);
                 }
             }
-            Ast::Literal(literal) if self.folds_only_ascii() && literal.c.is_ascii_alphabetic() => {
-                self.replace(literal.span, format!("[{}{}]", literal.c, other_case(literal.c)));
-            }
-            Ast::ClassPerl(class) => self.restrict_perl(class),
-            Ast::ClassUnicode(class) => self.restrict_posix(class),
+            Ast::Literal(literal) => self.translate_literal(literal),
+            Ast::ClassPerl(class) => self.translate_perl_class(class),
+            Ast::ClassUnicode(class) => self.translate_named_class(class),
             Ast::Dot(span) if !self.flags.dot_matches_all => self.replace(**span, DOT),
-            Ast::Assertion(assertion) if !self.flags.has_unicode_classes => match assertion.kind {
-                AssertionKind::WordBoundary => self.replace(assertion.span, r"(?-u:\b)"),
-                AssertionKind::NotWordBoundary => self.replace(assertion.span, r"(?-u:\B)"),
-                _ => {}
-            },
+            Ast::Assertion(assertion) => self.translate_assertion(assertion),
             _ => {}
         }
         Ok(())
     }
 
     fn visit_post(&mut self, node: &Ast) -> Result<(), Infallible> {
-        if self.needs_exact_case(node) {
-            self.insert(node.span().end, ")");
-        }
         if matches!(node, Ast::Group(_)) {
             self.flags = self.outer.pop().unwrap_or_default();
         }
@@ -188,10 +190,21 @@ impl Visitor for Translator {
 
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
         match item {
-            ClassSetItem::Perl(class) => self.restrict_perl(class),
-            ClassSetItem::Unicode(class) => self.restrict_posix(class),
-            ClassSetItem::Literal(literal) => self.add_other_case(literal.span, literal.c, literal.c),
-            ClassSetItem::Range(range) => self.add_other_case(range.span, range.start.c, range.end.c),
+            ClassSetItem::Perl(class) => self.translate_perl_class(class),
+            ClassSetItem::Unicode(class) => self.translate_named_class(class),
+            ClassSetItem::Literal(literal) => self.translate_literal(literal),
+            ClassSetItem::Range(range) => {
+                let cases = self.folding().map(|folding| folding.cases_in(range.start.c..=range.end.c));
+                if let Some(cases) = cases.filter(|cases| !cases.is_empty()) {
+                    self.replace(Span::splat(range.span.end), format!("[{cases}]"));
+                }
+            }
+            // Java has no such syntax, but earlier releases accepted it.
+            ClassSetItem::Ascii(class) if self.flags.ignores_case => {
+                if matches!(class.kind, ast::ClassAsciiKind::Lower | ast::ClassAsciiKind::Upper) {
+                    self.restrict(class.span, "alpha", class.negated);
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -242,6 +255,18 @@ mod tests {
             (r"\p{L}+", "Müller", Some("Müller")),
             (r"(?U)\p{Alpha}+", "Müller", Some("Müller")),
             (r"(?iu)\w+", "\u{212a}a", Some("a")),
+            (r"(?iu)[\w]+", "\u{212a}a", Some("a")),
+            (r"(?iu)[^\W,]+", "\u{17f}am", Some("am")),
+            (r"(?iu)[\p{Alpha}.]+", "\u{212a}a.", Some("a.")),
+            (r"(?iu)[a-z]+", "\u{212a}\u{131}A", Some("\u{212a}\u{131}A")),
+            (r"(?iu)[A-Z]+", "\u{212a}a", Some("a")),
+            (r"(?iu)i+", "\u{130}\u{131}I", Some("\u{130}\u{131}I")),
+            (r"(?iU-u)é+", "Éé", Some("é")),
+            (r"(?i-u)[^a]+", "Aé", Some("é")),
+            (r"(?i)\p{Lu}+", "1aÉ", Some("aÉ")),
+            (r"(?i)\p{IsGreek}+", "\u{b5}μ", Some("μ")),
+            (r"\<a\>", "<a>", Some("<a>")),
+            (r"a\v", "a\n", Some("a\n")),
             (r"a.+", "ab\u{2028}c", Some("ab")),
             (r"(?s)a.+", "ab\u{2028}c", Some("ab\u{2028}c")),
         ] {

@@ -9,6 +9,7 @@ mod error;
 #[cfg(test)]
 mod impersonation_tests;
 mod inline;
+mod java_case;
 mod java_pattern;
 mod jks;
 mod keystore;
