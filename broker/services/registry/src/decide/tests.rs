@@ -193,6 +193,35 @@ fn erasing_one_of_two_meanings_selects_neither() {
 }
 
 #[test]
+fn an_id_erased_with_two_schemas_matches_neither() {
+    for is_clients_deletion in [false, true] {
+        // The erased schemas, each with the number of versions that the lookup then finds.
+        for steps in [[("string", 0), ("int", 0)], [("int", 1), ("string", 0)], [("int", 1), ("int", 1)]] {
+            let mut subjects = Subjects::default();
+            subjects.append(subjects.state.fix_ids().unwrap());
+            subjects.import("other", "long", 1);
+            subjects.import(":.us:t", "int", 1);
+
+            for (type_name, found) in steps {
+                subjects.import(":.eu:t", type_name, 1);
+                subjects.delete(":.eu:t", None, Soft).unwrap();
+                if is_clients_deletion {
+                    let clearing = Entry::ClearSubject { scope: ":.eu:t".to_owned() };
+                    subjects.append(State::default().encode(&[clearing]).remove(0));
+                    subjects.apply(&subjects.state.resolve_conflict());
+                } else {
+                    subjects.delete(":.eu:t", None, Permanent).unwrap();
+                }
+
+                for state in [&subjects.state, &subjects.replay_compacted()] {
+                    assert_eq!(state.lookup("t", 1).len(), found, "{steps:?} {is_clients_deletion}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn a_clients_deletion_erases_a_colliding_id_for_good() {
     let tombstone = || Entry::Tombstone(Key::Schema { subject: ":.eu:t".to_owned(), version: 1 });
     let clearing = || Entry::ClearSubject { scope: ":.eu:t".to_owned() };

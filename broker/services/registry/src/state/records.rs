@@ -199,7 +199,7 @@ pub(super) fn erased_id_record(id: i32, subject: &str, erased: Erased) -> Record
 }
 
 /// The value of an [`erased_id_record`].
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Erased {
     /// Unless the schema had references, which can name other schemas in another context.
     guid: Option<Guid>,
@@ -214,6 +214,11 @@ struct ErasedJson {
 impl Erased {
     pub fn of(version: &Version) -> Erased {
         Erased { guid: version.definition.references.is_empty().then_some(version.guid) }
+    }
+
+    /// An import can give an erased id another schema. Its records may then be of either, so it matches none.
+    pub fn merge(self, other: Erased) -> Erased {
+        if self == other { self } else { Erased { guid: None } }
     }
 
     /// An unreadable value matches no schema.

@@ -140,8 +140,10 @@ impl State {
                     let erased = self.erased_ids.get(&(id, subject.clone()));
                     records.extend(erased.map(|erased| erased_id_record(id, subject, *erased)));
                 }
-                if let Some(colliding) = self.version(subject, *version).filter(|it| self.has_id_collision(it)) {
-                    records.push(erased_id_record(colliding.id, subject, Erased::of(colliding)));
+                if let Some(deleted) = self.version(subject, *version)
+                    && let Some(erased) = self.erasure_of(deleted)
+                {
+                    records.push(erased_id_record(deleted.id, subject, erased));
                 }
                 if self.has_fixed_ids {
                     records.push((removal_key(subject, *version, self.last_offset), None));
@@ -160,12 +162,21 @@ impl State {
         self.unstored_erasures.range(ids).map(|(_, _, id)| *id)
     }
 
+    /// What must remain of the id if this version is deleted permanently.
+    fn erasure_of(&self, version: &Version) -> Option<Erased> {
+        match self.erased_ids.get(&(version.id, version.subject.to_string())) {
+            Some(earlier) => Some(earlier.merge(Erased::of(version))),
+            None => self.has_id_collision(version).then(|| Erased::of(version)),
+        }
+    }
+
     /// Applies a permanent deletion. The registry's own have stored the erased id before.
     fn erase(&mut self, subject: &str, number: i32) {
-        if let Some(version) = self.version(subject, number).filter(|it| self.has_id_collision(it)).cloned()
-            && !self.erased_ids.contains_key(&(version.id, subject.to_owned()))
+        if let Some(version) = self.version(subject, number).cloned()
+            && let Some(erased) = self.erasure_of(&version)
+            && self.erased_ids.get(&(version.id, subject.to_owned())) != Some(&erased)
         {
-            self.erased_ids.insert_mut((version.id, subject.to_owned()), Erased::of(&version));
+            self.erased_ids.insert_mut((version.id, subject.to_owned()), erased);
             self.unstored_erasures.insert_mut((subject.to_owned(), number, version.id));
             self.conflicts.insert_mut((subject.to_owned(), number));
         }
