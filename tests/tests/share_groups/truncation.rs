@@ -88,6 +88,31 @@ fn kafkas_consumer_receives_the_records_that_replace_lost_ones() -> Result<()> {
 }
 
 #[test]
+fn a_group_that_was_reset_to_lost_records_receives_their_replacements() -> Result<()> {
+    let mut cluster = start()?;
+    produce(&cluster, 2, 6)?;
+    millrace(&cluster, "group reset-offsets g --topic t --to-latest --yes")?;
+
+    elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 8)?;
+    assert_eq!(consumer_at(&cluster, 3, "after")?.fetch(&[], ACCEPT)?, [range(4, 11, 1)]);
+    Ok(())
+}
+
+#[test]
+fn a_reset_after_an_unclean_election_stays() -> Result<()> {
+    let mut cluster = start()?;
+    produce(&cluster, 2, 6)?;
+    elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 8)?;
+    millrace(&cluster, "group reset-offsets g --topic t --to-latest --yes")?;
+
+    produce(&cluster, 3, 1)?;
+    assert_eq!(consumer_at(&cluster, 3, "after")?.fetch(&[], ACCEPT)?, [range(12, 12, 1)]);
+    Ok(())
+}
+
+#[test]
 fn only_the_states_of_lost_records_are_forgotten() -> Result<()> {
     let mut cluster = start()?;
     produce(&cluster, 2, 6)?;

@@ -24,9 +24,18 @@ impl<'a> History<'a> {
         Ok(History { broker, hosted, epoch_starts })
     }
 
+    fn has_record_epochs(&self) -> bool {
+        self.broker.image().level(MILLRACE_VERSION) >= SHARE_RECORD_EPOCHS
+    }
+
+    /// Whether the log may have lost records since this leader epoch, and a state could record that.
+    pub fn may_have_diverged_since(&self, leader_epoch: i32) -> bool {
+        self.has_record_epochs() && self.hosted.replica.unclean_epoch() > leader_epoch
+    }
+
     /// Completes a state that is about to be written.
     pub async fn describe(&self, mut state: ShareState) -> Result<ShareState, ErrorCode> {
-        if self.broker.image().level(MILLRACE_VERSION) < SHARE_RECORD_EPOCHS {
+        if !self.has_record_epochs() {
             return Ok(state);
         }
 

@@ -62,8 +62,10 @@ async fn load<'a>(broker: &'a Broker, hosted: &'a Hosted) -> Result<(History<'a>
         return Err(ErrorCode::NotLeaderOrFollower);
     }
 
-    let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
     let history = History::load(broker, hosted).await?;
+    store_missing_epoch(broker, hosted, &history, leader_epoch).await?;
+
+    let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
     if let Some(truncation) = history.find_truncation(&state).await? {
         tracing::info!(
             key = %hosted.key,
@@ -85,6 +87,34 @@ async fn load<'a>(broker: &'a Broker, hosted: &'a Hosted) -> Result<(History<'a>
     inner.state = Some(SharePartition::load(&state, &rules));
     inner.wake_fetches();
     Ok((history, is_new))
+}
+
+/// A reset or an earlier level leaves a state without the epoch of its last record. The leader epoch in which it was
+/// stored is an upper bound, and must take its place before this leader's read overwrites it.
+async fn store_missing_epoch(
+    broker: &Broker,
+    hosted: &Hosted,
+    history: &History<'_>,
+    leader_epoch: i32,
+) -> Result<(), ErrorCode> {
+    if !history.may_have_diverged_since(0) {
+        return Ok(());
+    }
+
+    let summary = call(broker, hosted, &StateRequest::Summary).await?;
+    if summary.start_offset < 0 || !history.may_have_diverged_since(summary.leader_epoch) {
+        return Ok(());
+    }
+
+    let stored = call(broker, hosted, &StateRequest::Read { leader_epoch: -1 }).await?;
+    if stored.last_record_epoch >= 0 {
+        return Ok(());
+    }
+
+    // The summary's state epoch fences this write if the offsets were reset in between.
+    let bounded =
+        ShareState { leader_epoch, last_record_epoch: summary.leader_epoch, batches: stored.batches, ..summary };
+    call(broker, hosted, &StateRequest::Write(bounded)).await.map(drop)
 }
 
 async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> Result<i64, ErrorCode> {

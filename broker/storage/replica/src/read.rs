@@ -519,9 +519,14 @@ impl Partition {
         if self.is_leader() { epoch } else { -1 }
     }
 
+    /// The latest leader epoch that may have begun with an unclean election.
+    pub fn unclean_epoch(&self) -> i32 {
+        self.locked_state().unclean_epoch
+    }
+
     /// The ends of the last `limit` epochs before the last unclean election, ascending.
     pub async fn epoch_ends_before_unclean_election(&self, limit: usize) -> Result<Vec<EpochEnd>, ReadError> {
-        let unclean_epoch = self.locked_state().unclean_epoch;
+        let unclean_epoch = self.unclean_epoch();
         if unclean_epoch <= 0 {
             return Ok(Vec::new());
         }

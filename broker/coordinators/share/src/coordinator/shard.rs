@@ -119,9 +119,14 @@ impl Shard {
             _ => {}
         }
 
+        // A start offset belongs to the log of the current leader, which a later unclean election may replace.
+        let image = self.images.borrow().clone();
+        let partition = image.partition_by_id((key.topic, key.partition)).filter(|_| start_offset > 0);
+        let current_epoch = partition.map_or(0, |partition| partition.leader_epoch);
+
         let state = ShareState {
             state_epoch,
-            leader_epoch: old.map_or(0, |old| old.summary.leader_epoch),
+            leader_epoch: old.map_or(0, |old| old.summary.leader_epoch).max(current_epoch),
             start_offset: start_offset.max(UNKNOWN_OFFSET),
             delivery_complete_count: if start_offset < 0 { -1 } else { 0 },
             ..ShareState::default()
