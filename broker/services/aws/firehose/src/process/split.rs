@@ -50,7 +50,7 @@ impl Unpacking {
 
         if self.log_messages {
             let invalid = |error| Failure::permanent("CloudWatchLogProcessing.Failed", error);
-            let events: LogEvents = serde_json::from_slice(&json::without_lone_surrogates(&data)).map_err(invalid)?;
+            let events: LogEvents = serde_json::from_slice(&data).map_err(invalid)?;
             if events.message_type != "DATA_MESSAGE" {
                 return Ok(Vec::new());
             }
@@ -123,8 +123,12 @@ mod tests {
         let gzip = |data: Vec<u8>| Compression::Gzip.compress(data, "").unwrap();
         let event = |kind| format!(r#"{{"messageType":"{kind}","logEvents":[{{"message":"a"}},{{"message":"b"}}]}}"#);
         assert_eq!(apply(&unpacking, gzip(event("DATA_MESSAGE").into())).unwrap(), ["a\nb\n"]);
-        let cut = event("DATA_MESSAGE").replace(r#""b""#, r#""\ud83d""#);
-        assert_eq!(apply(&unpacking, gzip(cut.into())).unwrap(), ["a\n\u{fffd}\n"]);
+        for half in [r#""\ud83d""#, r#""\ude00 b""#, r#""\ud83d\n""#] {
+            let cut = event("DATA_MESSAGE").replace(r#""b""#, half);
+            assert!(apply(&unpacking, gzip(cut.into())).is_err(), "{half}");
+        }
+        let unused = event("DATA_MESSAGE").replace(r#""b""#, r#""b","id":"\ud83d""#);
+        assert_eq!(apply(&unpacking, gzip(unused.into())).unwrap(), ["a\nb\n"]);
         assert!(apply(&unpacking, gzip(event("CONTROL_MESSAGE").into())).unwrap().is_empty());
         assert!(apply(&unpacking, gzip(vec![0; MAX_DECOMPRESSED_BYTES + 1])).unwrap_err().contains("more than"));
     }
