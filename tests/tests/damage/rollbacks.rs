@@ -324,6 +324,7 @@ fn a_broker_from_another_backup_than_its_controller_does_not_start() -> Result<(
 #[test]
 fn a_restored_broker_does_not_join_an_empty_cluster_with_its_id() -> Result<()> {
     restore_only_the_broker("topics", &["topic", "create", TOPIC])?;
+    restore_only_the_broker("settings", &["config", "set", "cluster", "log.retention.ms=-1", "--yes"])?;
     restore_only_the_broker("quotas", &["quota", "set", "--user", "alice", "producer_byte_rate=1000000"])
 }
 

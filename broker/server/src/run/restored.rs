@@ -73,7 +73,7 @@ fn has_other_backup(image: &Image, node: NodeId, restored: &[Record]) -> bool {
 /// What shows that a controller which was not restored has begun an empty cluster with the same id.
 fn missing_content(image: &Image, restored: &[Record]) -> Option<&'static str> {
     let mut topics = BTreeSet::new();
-    let mut missing = None;
+    let mut missing = lacks_all_settings(image, restored).then_some("settings");
     for record in restored {
         match record {
             Record::Topic { id, .. } => drop(topics.insert(*id)),
@@ -91,4 +91,21 @@ fn missing_content(image: &Image, restored: &[Record]) -> Option<&'static str> {
     let has_topic = topics.iter().any(|id| image.topic_by_id(id).is_some());
     let had_topic = image.deleted_topics().any(|id| topics.contains(id));
     (!has_topic && !had_topic).then_some("topics")
+}
+
+fn lacks_all_settings(image: &Image, restored: &[Record]) -> bool {
+    let mut lacks_any = false;
+    for record in restored {
+        let Record::Config(setting) = record else { continue };
+        // A new cluster stores this one too.
+        if setting.key == "min.insync.replicas" {
+            continue;
+        }
+
+        if image.config(&setting.resource).is_some_and(|known| known.contains_key(&setting.key)) {
+            return false;
+        }
+        lacks_any = true;
+    }
+    lacks_any
 }
