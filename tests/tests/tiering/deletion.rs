@@ -8,11 +8,11 @@ use millrace_tests::cluster::tiering::EARLIEST;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::sample_batch;
-use rdkafka::producer::{BaseRecord, Producer};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start, value,
-    wait_erased, write,
+    EVICTED, TIMEOUT, TOPIC, check, client, configure, delete_records, files_with, label, producer, single_node, start,
+    value, wait_erased, write,
 };
 use crate::compaction::read_committed;
 
@@ -44,6 +44,29 @@ fn deleted_records_and_topics_leave_the_bucket() -> Result<()> {
     wait_erased(&mut cluster, &bucket, &label(8_999))?;
     check(&cluster, TOPIC, 0..10)?;
     assert_eq!(cluster.logged_errors(), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn the_largest_timestamp_is_that_of_a_record_that_is_not_deleted() -> Result<()> {
+    const MAX_TIMESTAMP: i64 = -3;
+    let (_bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+
+    // The flush sends them as one batch.
+    let producer: BaseProducer = client(&cluster).set("linger.ms", "30000").create()?;
+    for timestamp in [9_000, 2_000, 5_000, 3_000, 1_000] {
+        let record = BaseRecord::<(), _>::to(TOPIC).partition(0).payload("v").timestamp(timestamp);
+        producer.send(record).map_err(|(error, _)| error)?;
+    }
+    producer.flush(TIMEOUT)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    for (start, expected) in [(1, (2, 5_000)), (3, (3, 3_000)), (4, (4, 1_000))] {
+        delete_records(&cluster, TOPIC, start)?;
+        let found = cluster.query_offset(TOPIC, 0, MAX_TIMESTAMP)?;
+        assert_eq!((found.offset, found.timestamp), expected, "from {start}");
+    }
     Ok(())
 }
 

@@ -158,7 +158,7 @@ pub fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Optio
 }
 
 /// The first record with the largest timestamp among those with offset ≥ `start`.
-fn max_in_batch(batch: BatchView<'_>, start: i64) -> Option<TimestampOffset> {
+pub fn max_in_batch(batch: BatchView<'_>, start: i64) -> Option<TimestampOffset> {
     let mut max = None;
     each_record(batch, |record| {
         if record.timestamp >= 0 && record.offset >= start {

@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use millrace_log::TimestampOffset;
-use millrace_log::time_index::first_at_or_after;
+use millrace_log::time_index::{first_at_or_after, max_in_batch};
 use millrace_metadata::tiering::Location;
+use millrace_records::BatchView;
 use millrace_replica::TimeQuery;
 
 use crate::cursor::Cursor;
@@ -61,8 +62,16 @@ async fn max_timestamp(objects: &Objects, root: Option<Location>, offsets: &Rang
         } else {
             let block = objects.block(entry.location).await?;
             let batches = block.batches_from(offsets.start).take_while(|batch| batch.base_offset() < offsets.end);
-            max = batches.filter(|batch| batch.count() > 0).map(|batch| batch.max_timestamp()).fold(max, i64::max);
+            max = batches.filter_map(|batch| max_timestamp_from(batch, offsets.start)).fold(max, i64::max);
         }
     }
     Ok(max)
+}
+
+/// The header's timestamp may be that of a record below `start`.
+fn max_timestamp_from(batch: BatchView<'_>, start: i64) -> Option<i64> {
+    if batch.base_offset() < start {
+        return max_in_batch(batch, start).map(|record| record.timestamp);
+    }
+    (batch.count() > 0).then(|| batch.max_timestamp())
 }
