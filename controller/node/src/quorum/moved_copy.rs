@@ -58,22 +58,15 @@ pub async fn moved_voter(kv: Arc<dyn Kv>, options: &ControllerOptions) -> Result
 /// The members of the last configuration in the log. Blocks on the disk.
 fn stored_members(kv: &dyn Kv) -> io::Result<Vec<Peer>> {
     let snapshot = snapshot::load_meta(kv)?;
-    let mut next = snapshot.as_ref().map_or(0, |(index, _)| index + 1);
+    let next = snapshot.as_ref().map_or(0, |(index, _)| index + 1);
     let mut membership = snapshot.map(|(_, meta)| meta.last_membership.membership().clone()).unwrap_or_default();
 
-    loop {
-        let entries = Log::read_disk(kv, next, u64::MAX)?;
-        if entries.is_empty() {
-            return Ok(membership.nodes().map(|(_, peer)| peer.clone()).collect());
+    Log::scan_disk(kv, next, |entry| {
+        if let EntryPayload::Membership(changed) = entry.payload {
+            membership = changed;
         }
-
-        for entry in entries {
-            next = entry.log_id.index() + 1;
-            if let EntryPayload::Membership(changed) = entry.payload {
-                membership = changed;
-            }
-        }
-    }
+    })?;
+    Ok(membership.nodes().map(|(_, peer)| peer.clone()).collect())
 }
 
 /// Whether `controller.quorum.voters` is set, and names no stored address, not even by another name.

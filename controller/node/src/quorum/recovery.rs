@@ -139,25 +139,18 @@ fn replay(kv: &dyn Kv) -> io::Result<(Image, Membership)> {
         next = image.index + 1;
     }
 
-    loop {
-        let entries = Log::read_disk(kv, next, u64::MAX)?;
-        if entries.is_empty() {
-            return Ok((image, membership));
-        }
-
-        for entry in entries {
-            image.index = entry.log_id.index();
-            image.term = entry.log_id.committed_leader_id().term;
-            match entry.payload {
-                EntryPayload::Normal(proposal) if proposal.term == image.term => {
-                    for record in proposal.records.iter() {
-                        image.apply(record);
-                    }
+    Log::scan_disk(kv, next, |entry| {
+        image.index = entry.log_id.index();
+        image.term = entry.log_id.committed_leader_id().term;
+        match entry.payload {
+            EntryPayload::Normal(proposal) if proposal.term == image.term => {
+                for record in proposal.records.iter() {
+                    image.apply(record);
                 }
-                EntryPayload::Membership(changed) => membership = changed,
-                EntryPayload::Normal(_) | EntryPayload::Blank => {}
             }
+            EntryPayload::Membership(changed) => membership = changed,
+            EntryPayload::Normal(_) | EntryPayload::Blank => {}
         }
-        next = image.index + 1;
-    }
+    })?;
+    Ok((image, membership))
 }

@@ -163,7 +163,7 @@ impl Log {
     }
 
     /// Reads entries of `[from, to)` from the store, up to `READ_BYTES`.
-    pub fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
+    fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         let mut bad = None;
@@ -180,6 +180,17 @@ impl Log {
         match bad {
             Some(error) => Err(error),
             None => Ok(entries),
+        }
+    }
+
+    /// Visits the stored entries from index `from` on. Blocks on the disk.
+    pub fn scan_disk(kv: &dyn Kv, mut from: u64, mut visit: impl FnMut(Entry)) -> io::Result<()> {
+        loop {
+            let entries = Log::read_disk(kv, from, u64::MAX)?;
+            let Some(last) = entries.last() else { return Ok(()) };
+
+            from = last.log_id.index() + 1;
+            entries.into_iter().for_each(&mut visit);
         }
     }
 
