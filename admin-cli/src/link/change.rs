@@ -8,10 +8,11 @@ use serde::Serialize;
 
 use super::comparison::{Comparison, Difference, SHORT_WAIT};
 use super::options::{LINKED, SettingOptions, SourceOptions};
+use super::overrides::override_losses;
 use super::requests::{alter, check_source, describe, describe_refreshed};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Summary, listed};
+use crate::output::{Summary, listed, warn};
 use crate::terminal::{Destructive, DryRun};
 use crate::text::some;
 
@@ -109,7 +110,7 @@ pub struct Alter {
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
     #[command(flatten)]
-    only: DryRun,
+    safety: Destructive,
 }
 
 impl Subcommand for Alter {
@@ -126,11 +127,23 @@ impl Subcommand for Alter {
         }
 
         let client = cx.cluster().await?.clone();
-        let before = describe(&client, &self.name).await;
-        let warnings = before.map(|link| replaced_exclusions(&link, &settings)).unwrap_or_default();
+        let before = describe(&client, &self.name).await.ok();
+        let warnings = before.as_ref().map(|link| replaced_exclusions(link, &settings)).unwrap_or_default();
+
+        if let Some(link) = &before
+            && self.safety.shows_losses()
+        {
+            let losses = override_losses(&client, link, &settings).await;
+            for loss in &losses {
+                warn(loss);
+            }
+            if !losses.is_empty() {
+                self.safety.confirm_on_terminal("The link will be changed.")?;
+            }
+        }
 
         let request = AlterLinksRequest { connection, settings, ..request(link_action::ALTER, &self.name) };
-        let summary = apply(&client, request, self.only, "changed").await?;
+        let summary = apply(&client, request, self.safety.only, "changed").await?;
         for warning in &warnings {
             cx.warn(warning);
         }

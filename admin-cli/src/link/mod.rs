@@ -5,6 +5,7 @@ mod check;
 mod comparison;
 mod move_group;
 mod options;
+mod overrides;
 mod promote;
 mod requests;
 mod status;

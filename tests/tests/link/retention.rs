@@ -141,6 +141,30 @@ fn a_later_retention_of_a_paused_link_keeps_the_records_of_an_existing_copy() ->
 }
 
 #[test]
+fn a_change_of_the_link_that_deletes_records_says_so() -> Result<()> {
+    let mut pair = Pair::single_nodes()?;
+    pair.source.create_topic("orders", 1, 1, &[])?;
+    let link = pair.link(&["-c", "topic.config.retention.ms=-1"])?;
+    pair.wait_for_bounds("orders")?;
+
+    for (change, warning) in [
+        (["-c", "topic.config.retention.ms=60000"], Some("In orders and possibly other copies: retention.ms becomes")),
+        (["-c", "topic.config.retention.bytes=1000"], Some("retention.bytes becomes 1000")),
+        (["--unset", "topic.config.retention.ms"], Some("follow the source's retention.ms again")),
+        (["-c", "topic.config.retention.ms=-1"], None),
+        (["--throttle", "10"], None),
+    ] {
+        let output = link.output(&[&["alter", "--dry-run"], &change[..]].concat())?;
+        let text = printed(&output);
+        assert!(output.status.success(), "{change:?}: {text}");
+        assert!(warning.map_or(!text.contains("warning"), |warning| text.contains(warning)), "{change:?}: {text}");
+    }
+
+    // Scripts of 0.3.0 pass no --yes.
+    link.run(&["alter", "-c", "topic.config.retention.ms=60000"])
+}
+
+#[test]
 fn a_later_local_retention_of_the_link_is_at_most_the_retention_of_a_copy() -> Result<()> {
     let (_bucket, target) = tiering::start(tiering::single_node())?;
     let mut pair = Pair { source: Cluster::start(&nodes(1))?, target };
