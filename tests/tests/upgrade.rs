@@ -122,6 +122,11 @@ mod full {
         before_confirmed_positions(1, |plan| plan)?.python("test_positions", "restore_")
     }
 
+    #[test]
+    fn share_state_from_before_its_epochs_survives_an_unclean_election() -> anyhow::Result<()> {
+        crate::share_groups::truncation::elect_unclean_after_an_upgrade(&previous()?)
+    }
+
     /// This release at level 21.
     fn before_confirmed_positions(nodes: i32, configure: fn(Plan) -> Plan) -> anyhow::Result<Aws> {
         let mut aws = Aws::start(nodes, |plan, dir| {

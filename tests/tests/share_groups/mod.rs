@@ -3,7 +3,7 @@
 mod dead_letters;
 mod fetches;
 mod tools;
-mod truncation;
+pub mod truncation;
 
 use std::time::Duration;
 

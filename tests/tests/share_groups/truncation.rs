@@ -1,5 +1,7 @@
 //! After an unclean election, new records get offsets that the group has finished.
 
+use std::path::Path;
+
 use anyhow::{Result, ensure};
 use millrace_tests::cluster::share_consumer::{ACCEPT, ShareConsumer};
 use millrace_tests::cluster::{Cluster, NewTopic, Plan, failover};
@@ -11,7 +13,11 @@ use super::{STATE, TIMEOUT, configure, consumer, range};
 
 /// Brokers 2 and 3 have topic `t` with the offsets 0 to 3, and then broker 3 stops. Broker 1 is the only coordinator.
 fn start() -> Result<Cluster> {
-    let plan = Plan::split(Peer::Millrace, 3, 1)
+    start_from(Plan::split(Peer::Millrace, 3, 1))
+}
+
+fn start_from(plan: Plan) -> Result<Cluster> {
+    let plan = plan
         .set("offsets.topic.num.partitions", "1")
         .set("share.coordinator.state.topic.num.partitions", "1")
         .set("share.coordinator.state.topic.min.isr", "1")
@@ -83,6 +89,35 @@ fn kafkas_consumer_receives_the_records_that_replace_lost_ones() -> Result<()> {
     work(&cluster, 10)?;
 
     elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 8)?;
+    work(&cluster, 8)
+}
+
+/// The group finishes its records on the `previous` broker, and has no consumer again until after the election.
+pub fn elect_unclean_after_an_upgrade(previous: &Path) -> Result<()> {
+    let mut cluster = start_from(Plan::split(Peer::Millrace, 3, 1).binary(previous))?;
+    produce(&cluster, 2, 6)?;
+    work(&cluster, 10)?;
+
+    for id in [101, 1, 2, 3] {
+        cluster.spec_mut(id)?.binary = None;
+    }
+    cluster.restart(101)?;
+    cluster.restart(1)?;
+
+    // Each broker must register with this release. They never run together, so broker 3 stays behind.
+    cluster.restart(2)?;
+    cluster.stop(2)?;
+    cluster.start_node(3)?;
+    let warning = "share groups skip new records after an unclean election";
+    cluster.wait("the warning", TIMEOUT, |cluster| Ok(millrace(cluster, "doctor")?.contains(warning).then_some(())))?;
+
+    let mut conn = cluster.connect(1)?;
+    let level = conn.levels()?.highest("millrace.version");
+    assert_eq!(conn.update_feature("millrace.version", level)?.0, 0);
+    millrace(&cluster, "leader elect t --unclean --yes")?;
+    wait_for_leader(&mut cluster, 3)?;
+
     produce(&cluster, 3, 8)?;
     work(&cluster, 8)
 }

@@ -98,6 +98,24 @@ fn a_number_sign_in_a_distinguished_name_is_escaped_as_in_kafka() {
 }
 
 #[test]
+fn a_name_outside_ascii_does_not_become_another_user() {
+    let (spec, [.., required], authority) = secured();
+    let spec = spec
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("ssl.principal.mapping.rules", r"RULE:(?iu)^cn=([\w.]+),o=tests$/$1/L,DEFAULT")
+        .set("super.users", "User:kafka");
+    let broker = Broker::start(&spec).unwrap();
+    let [ascii, kelvin_sign] = ["Kafka", "\u{212a}afka"].map(|name| authority.issue(name));
+    let client =
+        |certificate| Client { port: required, ca_file: &authority.file, certificate: Some(certificate), user: None };
+
+    client(&ascii).write("t", "hello").unwrap();
+    let error = client(&kelvin_sign).write("t", "no").unwrap_err();
+    assert!(error.contains("authoriz"), "{error}");
+    broker.stop().unwrap();
+}
+
+#[test]
 fn a_listener_prefix_applies_in_any_case() {
     let (spec, [none, ..], authority) = secured();
     let broker = Broker::start(&spec.set("listener.name.NONE.ssl.client.auth", "required")).unwrap();
