@@ -191,3 +191,35 @@ fn a_second_unclean_election_brings_back_records_that_the_group_has_not_received
     assert_eq!(consumer_at(&cluster, 2, "after")?.fetch(&[], ACCEPT)?, [range(4, 9, 1)]);
     Ok(())
 }
+
+#[test]
+fn the_first_log_returns_with_an_epoch_that_the_second_never_had() -> Result<()> {
+    let mut cluster = start()?;
+    cluster.restart(2)?;
+    wait_for_leader(&mut cluster, 2)?;
+    produce(&cluster, 2, 6)?;
+
+    elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 8)?;
+    work(&cluster, 12)?;
+
+    elect_unclean(&mut cluster, 3, 2)?;
+    work(&cluster, 6)
+}
+
+#[test]
+fn the_first_log_returns_after_an_empty_one_has_led() -> Result<()> {
+    let mut cluster = start()?;
+    produce(&cluster, 2, 6)?;
+    std::fs::remove_dir_all(cluster.spec(3).data_dir())?;
+
+    elect_unclean(&mut cluster, 2, 3)?;
+    produce(&cluster, 3, 8)?;
+    let mut between = consumer_at(&cluster, 3, "between")?;
+    assert_eq!(between.fetch(&[], ACCEPT)?, [range(0, 7, 1)]);
+    between.acknowledge(&[range(0, 7, 1)], ACCEPT)?;
+
+    elect_unclean(&mut cluster, 3, 2)?;
+    assert_eq!(consumer_at(&cluster, 2, "after")?.fetch(&[], ACCEPT)?, [range(0, 9, 1)]);
+    Ok(())
+}

@@ -14,7 +14,7 @@ mod state;
 #[cfg(fuzzing)]
 pub use coordinator::fuzz;
 pub use coordinator::{CoordinatorSettings, ShareCoordinator};
-pub use epoch_starts::EpochStarts;
+pub use epoch_starts::{EpochStart, EpochStarts};
 pub use log_batches::{AbortedTxn, LogBatch, log_batches};
 pub use partition::{AcknowledgementBatch, Acquired, DeadLetters, Demand, Owner, SharePartition};
 pub use range_map::Span;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millrace_metadata::{ErrorCode, TopicId};
 
-use crate::epoch_starts::EpochStarts;
+use crate::epoch_starts::{EpochStart, EpochStarts};
 use crate::range_map::{MAX_OFFSET, Span};
 
 /// The start offset of a share partition that `share.auto.offset.reset` has not been applied to.
@@ -168,11 +168,9 @@ pub struct Truncation {
 }
 
 impl Truncation {
-    /// What a log has lost of `state`. Its last epoch up to [`ShareState::last_record_epoch`] is `epoch`, which ends at
-    /// `end_offset`.
-    pub fn find(state: &ShareState, epoch: i32, end_offset: i64) -> Option<Truncation> {
-        let missed = state.epoch_starts.first_offset_between(epoch, state.last_record_epoch);
-        let end_offset = missed.map_or(end_offset, |missed| missed.min(end_offset));
+    /// What a log with these epochs, its leader's included, has lost of `state`.
+    pub fn find(state: &ShareState, log: &[EpochStart]) -> Option<Truncation> {
+        let end_offset = state.epoch_starts.common_end(state.last_record_epoch, log);
         let truncation = Truncation { epoch: state.last_record_epoch, end_offset };
 
         truncation.applies_to(state).then_some(truncation)

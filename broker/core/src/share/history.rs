@@ -4,7 +4,7 @@
 use millrace_metadata::ErrorCode;
 use millrace_metadata::features::{MILLRACE_VERSION, SHARE_RECORD_EPOCHS};
 use millrace_replica::ReadError;
-use millrace_share::{EpochStarts, ShareState, Truncation};
+use millrace_share::{EpochStart, EpochStarts, ShareState, Truncation};
 
 use crate::Broker;
 use crate::share::partitions::Hosted;
@@ -18,9 +18,7 @@ pub struct History<'a> {
 
 impl<'a> History<'a> {
     pub async fn load(broker: &'a Broker, hosted: &'a Hosted) -> Result<History<'a>, ErrorCode> {
-        let ends = hosted.replica.epoch_ends_before_unclean_election(EpochStarts::MAX_EPOCHS).await;
-        let ends = ends.map_err(consumer_error)?;
-        let epoch_starts = ends.iter().map(|before| (before.epoch + 1, before.end)).collect();
+        let epoch_starts = EpochStarts::of_log(&epochs(hosted).await?, hosted.replica.unclean_epoch());
         Ok(History { broker, hosted, epoch_starts })
     }
 
@@ -56,10 +54,13 @@ impl<'a> History<'a> {
             return Ok(None);
         }
 
-        let found = self.hosted.replica.end_offset_for_epoch(stored.leader_epoch, stored.last_record_epoch).await;
-        let found = found.map_err(consumer_error)?;
-        Ok(Truncation::find(stored, found.epoch, found.end))
+        Ok(Truncation::find(stored, &epochs(self.hosted).await?))
     }
+}
+
+async fn epochs(hosted: &Hosted) -> Result<Vec<EpochStart>, ErrorCode> {
+    let epochs = hosted.replica.epoch_starts().await.map_err(consumer_error)?;
+    Ok(epochs.iter().map(|entry| (entry.epoch, entry.start)).collect())
 }
 
 /// An error after which consumers fetch again.

@@ -3,7 +3,7 @@
 use millrace_records::batch::NO_LEADER_EPOCH;
 use millrace_store::StoreError;
 
-use crate::epochs::EpochEnd;
+use crate::epochs::{EpochEnd, EpochStart};
 use crate::partition_log::PartitionLog;
 
 impl PartitionLog {
@@ -19,6 +19,11 @@ impl PartitionLog {
             let entries = &epochs.entries()[count.saturating_sub(limit)..count];
             entries.iter().map(|entry| epochs.end_offset_for(entry.epoch, end)).collect()
         })
+    }
+
+    /// All epochs, ascending.
+    pub fn epoch_starts(&self) -> Result<Vec<EpochStart>, StoreError> {
+        self.read_epochs(|epochs, _| epochs.entries().to_vec())
     }
 
     /// The epoch that wrote `offset`; −1 if unknown.

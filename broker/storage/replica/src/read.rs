@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_log::{CompletedTxn, EpochEnd, PartitionLog};
+use millrace_log::{CompletedTxn, EpochEnd, EpochStart, PartitionLog};
 use millrace_metadata::NodeId;
 use millrace_metadata::features::{LINKS, MILLRACE_VERSION};
 use millrace_metadata::tiering::RemoteHead;
 use millrace_records::BatchView;
-use millrace_store::{CachedRead, DeferredBatches, ReadChunk, ReadSpec, TailRead};
+use millrace_store::{CachedRead, DeferredBatches, ReadChunk, ReadSpec, StoreError, TailRead};
 
 use crate::change_feed::Subscriber;
 use crate::error::ReadError;
@@ -524,25 +524,27 @@ impl Partition {
         self.locked_state().unclean_epoch
     }
 
-    /// The ends of the last `limit` epochs before the last unclean election, ascending.
-    pub async fn epoch_ends_before_unclean_election(&self, limit: usize) -> Result<Vec<EpochEnd>, ReadError> {
-        let unclean_epoch = self.unclean_epoch();
-        if unclean_epoch <= 0 {
-            return Ok(Vec::new());
-        }
-
-        let log = self.log().clone();
-        run_blocking(move || Ok(log.epoch_ends(unclean_epoch, limit)?)).await
+    /// The epochs of this log and that of its leader, ascending.
+    pub async fn epoch_starts(&self) -> Result<Vec<EpochStart>, ReadError> {
+        self.read_led_epochs(-1, |log| log.epoch_starts()).await
     }
 
     /// The end offset of `epoch` in this log; (−1, −1) if unknown.
     pub async fn end_offset_for_epoch(&self, current_leader_epoch: i32, epoch: i32) -> Result<EpochEnd, ReadError> {
+        self.read_led_epochs(current_leader_epoch, move |log| log.end_offset_for_epoch(epoch)).await
+    }
+
+    async fn read_led_epochs<T: Send + 'static>(
+        &self,
+        current_leader_epoch: i32,
+        read: impl FnOnce(&PartitionLog) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ReadError> {
         self.check_leader(current_leader_epoch)?;
         let log = self.log().clone();
         let current = self.led_epoch();
         let found = run_blocking(move || {
             log.assign_epoch(current)?;
-            Ok(log.end_offset_for_epoch(epoch)?)
+            Ok(read(&log)?)
         })
         .await?;
 

@@ -39,7 +39,9 @@ impl Entry {
 
         let summary = &mut self.summary;
         summary.leader_epoch = summary.leader_epoch.max(change.leader_epoch);
-        summary.epoch_starts.merge(&change.epoch_starts);
+        if !change.epoch_starts.is_empty() {
+            summary.epoch_starts = change.epoch_starts;
+        }
         if change.start_offset >= summary.start_offset || change.start_offset < 0 {
             summary.start_offset = summary.start_offset.max(change.start_offset);
             summary.delivery_complete_count = change.delivery_complete_count;

@@ -129,6 +129,7 @@ impl Shard {
             leader_epoch: old.map_or(0, |old| old.summary.leader_epoch).max(current_epoch),
             start_offset: start_offset.max(UNKNOWN_OFFSET),
             delivery_complete_count: if start_offset < 0 { -1 } else { 0 },
+            epoch_starts: old.map(|old| old.summary.epoch_starts).unwrap_or_default(),
             ..ShareState::default()
         };
 

@@ -102,21 +102,21 @@ fn the_epoch_is_that_of_the_last_record_in_any_order_of_writes() {
 
 #[test]
 fn a_log_that_has_missed_an_unclean_election_diverges_there_at_the_latest() {
-    let state = ShareState { epoch_starts: EpochStarts::new(&[4, 6, 7], &[5, 8, 2]), ..accept(13, &[], 6) };
+    let state = ShareState { epoch_starts: EpochStarts::new(&[1, 4, 6], &[0, 5, 8]), ..accept(13, &[], 6) };
 
-    // The log's last epoch up to 6, and its end. Epoch 7 belongs to a history that the state has left.
-    for (epoch, end_offset, expected) in [
-        (6, 13, None),
-        (6, 11, Some(11)),
-        (4, 7, Some(7)),
-        (4, 9, Some(8)),
-        (1, 10, Some(5)),
-        (1, 20, Some(5)),
-        (1, 3, Some(3)),
-        (-1, -1, None),
+    for (log, expected) in [
+        (&[(1, 0), (4, 5), (6, 8), (9, 13)][..], None),
+        (&[(1, 0), (4, 5), (6, 8), (9, 11)], Some(11)),
+        (&[(1, 0), (4, 5), (9, 7)], Some(7)),
+        (&[(1, 0), (4, 5), (9, 9)], Some(8)),
+        (&[(1, 0), (9, 10)], Some(5)),
+        (&[(1, 0), (9, 3)], Some(3)),
+        (&[(1, 0), (5, 4), (9, 20)], Some(4)),
+        (&[(0, 0), (9, 20)], Some(0)),
+        (&[(9, 20)], None),
     ] {
-        let found = Truncation::find(&state, epoch, end_offset);
-        assert_eq!(found.map(|truncation| truncation.end_offset), expected, "{epoch} {end_offset}");
+        let found = Truncation::find(&state, log);
+        assert_eq!(found.map(|truncation| truncation.end_offset), expected, "{log:?}");
     }
 }
 

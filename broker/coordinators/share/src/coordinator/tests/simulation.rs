@@ -202,9 +202,7 @@ impl World {
         let stored = self.coordinator.execute(StateRequest::Read { leader_epoch: self.leader_epoch }).unwrap();
         let mut state = ShareState { leader_epoch: self.leader_epoch, ..stored };
 
-        let epoch = state.last_record_epoch;
-        let end_offset = self.epoch_starts.range(epoch + 1..).next().map_or(i64::MAX, |(_, start)| *start);
-        if let Some(truncation) = Truncation::find(&state, epoch, end_offset) {
+        if let Some(truncation) = Truncation::find(&state, &Vec::from_iter(self.epoch_starts.clone())) {
             state = self.with_last_record_epoch(state.truncated(truncation.end_offset));
             self.sent.push(StateRequest::Truncate(truncation, state.clone()));
             self.coordinator.execute(StateRequest::Truncate(truncation, state.clone())).unwrap();
