@@ -2,6 +2,7 @@
 //! resume without a restart once space is freed.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -126,6 +127,27 @@ fn deleting_a_topic_frees_space_for_another() -> anyhow::Result<()> {
     assert!(bytes >= kept + written, "{bytes} bytes are left of {}", kept + written);
     broker.stop()?;
     Ok(())
+}
+
+#[test]
+fn a_sparse_copy_of_a_directory_gets_its_ballast_back() -> anyhow::Result<()> {
+    const BALLAST_BYTES: u64 = 32 << 20;
+    let spec = Spec::new(Peer::Millrace)?;
+    let ballast = spec.data_dir().join("ballast");
+    let wait_for_ballast = || {
+        proc::wait_for("the ballast", Duration::from_secs(60), || {
+            Ok(fs::metadata(&ballast).is_ok_and(|file| file.blocks() * 512 >= BALLAST_BYTES).then_some(()))
+        })
+    };
+
+    let broker = Broker::start(&spec)?;
+    wait_for_ballast()?;
+    broker.stop()?;
+
+    fs::File::create(&ballast)?.set_len(BALLAST_BYTES)?;
+    let broker = Broker::start(&spec)?;
+    wait_for_ballast()?;
+    broker.stop().map(drop)
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use anyhow::Result;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest, TopicName};
-use millrace_tests::cluster::{Cluster, NewTopic};
-use millrace_tests::harness::preloaded_library;
+use millrace_tests::cluster::{Cluster, NewTopic, Ramdisk};
+use millrace_tests::harness::{preloaded_library, require};
 use rustix::io::Errno;
 
 use super::histories::{TOPIC, expect_everywhere, put, start, wait_for_isr};
@@ -66,6 +66,35 @@ fn a_log_survives_if_the_controller_has_not_learnt_of_its_move() -> Result<()> {
 
     restart_with(&mut cluster, BOTH)?;
     expect_everywhere(&mut cluster, &[("kept", "1")])
+}
+
+#[test]
+fn a_full_disk_gives_up_its_claim_to_a_log_that_has_left_it() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1], "delete", "1")?;
+    put(&cluster, &[("kept", Some("1"))])?;
+    cluster.stop(1)?;
+
+    let first = scratch(&cluster, 1, "data");
+    let original = scratch(&cluster, 1, "original");
+    std::fs::rename(&first, &original)?;
+    let disk = Ramdisk::mount(&first, 256)?;
+    assert!(require::command("cp").arg("-aT").args([&original, &first]).status()?.success());
+    restart_with(&mut cluster, BOTH)?;
+
+    let controller = cluster.controllers()[0];
+    cluster.kill9(controller)?;
+    disk.fill_up_to(10)?;
+    move_to_second_dir(&mut cluster)?;
+    cluster.stop(1)?;
+    disk.free()?;
+
+    cluster.spawn(controller)?;
+    restart_with(&mut cluster, FIRST)?;
+    assert!(dirs_with_a_log(&cluster)?.is_empty(), "an empty log has replaced the missing one");
+
+    restart_with(&mut cluster, BOTH)?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])?;
+    cluster.stop(1).map(drop)
 }
 
 /// Restarts broker 1 with both disks. While the returned file exists, syncs of the second one fail with `errno`.

@@ -1,6 +1,7 @@
 //! A file that reserves disk space, so that a node can start and delete topics after the disk has filled up.
 
 use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,6 +12,8 @@ const FILE: &str = "ballast";
 const BYTES: u64 = 32 << 20;
 /// The file is created only while this much is free.
 const MIN_FREE_BYTES: u64 = 3 * BYTES;
+/// The unit of `st_blocks`, in bytes.
+const STAT_BLOCK: u64 = 512;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 pub fn free_bytes(dir: &Path) -> std::io::Result<u64> {
@@ -37,7 +40,8 @@ pub async fn keep(mut dirs: Vec<PathBuf>) {
 /// False if it is worth trying again.
 fn create(dir: &Path) -> bool {
     let path = dir.join(FILE);
-    if path.metadata().is_ok_and(|file| file.len() == BYTES) {
+    // A sparse copy has the length without the space.
+    if path.metadata().is_ok_and(|file| file.blocks() * STAT_BLOCK >= BYTES) {
         return true;
     }
     let allocate = |file| fallocate(file, FallocateFlags::empty(), 0, BYTES);

@@ -124,7 +124,7 @@ impl PartitionLog {
         if encoded != stored && !location.dir.store()?.is_full() {
             let mut out = KvBatch::default();
             rows::put_append_times(&mut out, plog, &encoded);
-            rows.write(out, false)?;
+            rows::write_unless_full(&*rows, out)?;
         }
         Ok(Some(times))
     }

@@ -42,7 +42,7 @@ impl PartitionLog {
 
         let mut out = KvBatch::default();
         rows::set_evicted_time(&mut out, location.plog.id(), Some([new_start, timestamp]));
-        location.dir.rows()?.write(out, false)
+        rows::write_unless_full(&*location.dir.rows()?, out)
     }
 
     /// Of the batches that overlap `offsets`.

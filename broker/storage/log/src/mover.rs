@@ -117,6 +117,12 @@ impl LogCopy {
     /// Replaces the source with the copy and deletes the source. Calls `activate` once writes to the copy may be
     /// acknowledged. Blocks on disk. On error the source stays current.
     pub fn finish(mut self, manager: &LogManager, activate: impl FnOnce()) -> Result<(), StoreError> {
+        // A source that is too full to delete a row would keep claiming the log.
+        if let Err(error) = self.from.dir.rows().and_then(|rows| rows.write(KvBatch::default(), false)) {
+            self.abort(manager);
+            return Err(error);
+        }
+
         // Sync most of the data before blocking appends.
         let switched = self.dir.store().and_then(|store| store.sync()).and_then(|()| self.switch(manager));
         if let Err(error) = switched {
@@ -131,7 +137,7 @@ impl LogCopy {
             return Err(error);
         }
 
-        // If the target is lost, the source must not pass for the current log. On a full disk, `discard` frees space first.
+        // If the target is lost, the source must not pass for the current log.
         let mut batch = KvBatch::default();
         rows::delete_assignment(&mut batch, self.from.plog);
         if let Err(error) = self.from.dir.rows().and_then(|rows| rows.write(batch, true)) {

@@ -438,10 +438,7 @@ impl PartitionLog {
             let mut out = KvBatch::default();
             rows::delete_aborted_below(&mut out, location.plog.id(), offset);
             // On a full disk the rows stay until the next call.
-            match location.dir.rows()?.write(out, false) {
-                Ok(()) | Err(StoreError::Full { .. }) => {}
-                Err(error) => return Err(error),
-            }
+            rows::write_unless_full(&*location.dir.rows()?, out)?;
         }
 
         Ok(())

@@ -391,6 +391,14 @@ pub fn scan_first_gaps(rows: &dyn Kv) -> Result<Vec<(PlogId, i64)>, StoreError> 
     Ok(gaps)
 }
 
+/// Writes without a sync. On a full disk, the stored rows stay.
+pub(crate) fn write_unless_full(rows: &dyn Kv, batch: KvBatch) -> Result<(), StoreError> {
+    match rows.write(batch, false) {
+        Err(StoreError::Full { .. }) => Ok(()),
+        written => written,
+    }
+}
+
 pub fn get_next_plog(rows: &dyn Kv) -> Result<PlogId, StoreError> {
     match rows.get(&[NEXT_PLOG])? {
         None => Ok(1),

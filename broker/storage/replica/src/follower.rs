@@ -82,7 +82,14 @@ impl Partition {
         self.log().journal_high_watermark(data.high_watermark);
         if !data.records.is_empty() {
             let origin = self.origin();
-            let mut appended = self.log().replicate(data.records.clone(), leader_epoch, origin)?;
+            let mut appended = match self.log().replicate(data.records.clone(), leader_epoch, origin) {
+                Ok(appended) => appended,
+                Err(error) => {
+                    // After a truncation, loading the state needs space, which this deletion may free.
+                    self.log().follow_log_start(data.log_start)?;
+                    return Err(error.into());
+                }
+            };
             if let Some(base) = self.straddling_batch_base(&appended) {
                 self.recreate(base)?;
                 appended = self.log().replicate(data.records, leader_epoch, origin)?;

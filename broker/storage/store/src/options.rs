@@ -100,6 +100,11 @@ impl StoreOptions {
         self.reserve_bytes / 4
     }
 
+    /// The free space below which not even a deletion writes its rows.
+    pub(crate) fn deletion_bytes(&self) -> u64 {
+        self.reserve_bytes / 16
+    }
+
     /// Sizes for tests that need many segments and buckets from little data.
     pub fn small() -> Self {
         StoreOptions {

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use millrace_kv::{Kv, KvBatch, StoreError};
+use millrace_kv::{Kv, KvBatch, KvOp, StoreError};
 use rocksdb::WriteBatch;
 
 use crate::core::Core;
@@ -27,8 +27,7 @@ impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
     fn write(&self, batch: KvBatch, durable: bool) -> Result<(), StoreError> {
         self.0.status.check()?;
         let engine = self.0.engine()?;
-        // RocksDB recovers badly from a full disk, so it must never hit one.
-        if self.0.options.io.space(&self.0.path).is_ok_and(|(_, free)| free < self.0.options.reserve_bytes / 2) {
+        if lacks_space(&self.0, &batch) {
             return Err(self.0.full(self.0.options.reserve_bytes));
         }
 
@@ -40,6 +39,16 @@ impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
         }
         written
     }
+}
+
+/// RocksDB recovers badly from a full disk, so it must never hit one. A log's rows can go whenever its batches can,
+/// because a row that outlives them would pass for an empty log.
+fn lacks_space(core: &Core, batch: &KvBatch) -> bool {
+    let options = &core.options;
+    if batch.ops.iter().any(|op| matches!(op, KvOp::Put(..))) {
+        return core.free() < options.reserve_bytes / 2;
+    }
+    options.io.free_on_device(&core.path).is_ok_and(|free| free < options.deletion_bytes())
 }
 
 /// Callers take `Full` to mean that nothing was written. After ENOSPC in RocksDB, the next start may find the rows.

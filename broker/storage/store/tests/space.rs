@@ -446,6 +446,64 @@ fn failed_rolls_on_a_full_disk_leave_a_segment_for_deletions() {
 }
 
 #[test]
+fn a_deletion_commits_while_the_only_segment_waits_for_space() {
+    for waiting_batches in [1, 5, 20] {
+        let disk = SmallDisk::new(4 << 30);
+        let mut s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
+        fill(&[open(&s, 1, DAY)], 500, BATCH);
+        s.get().roll().unwrap();
+        fill(&[open(&s, 2, DAY)], waiting_batches, 100);
+        s.get().sync().unwrap();
+        s.crash();
+
+        // The recycled segments have the wrong size now, and a new one does not fit.
+        s.options.segment_bytes *= 2;
+        disk.size.store(disk_usage(s.path()) - s.options.reserve_bytes / 4, Ordering::Relaxed);
+        s.reopen();
+        disk.size.store(disk_usage(s.path()) + s.options.reserve_bytes / 2, Ordering::Relaxed);
+        assert!(matches!(s.get().roll(), Err(StoreError::Full { .. })));
+
+        open(&s, 1, DAY).0.delete().unwrap();
+        wait("free space", || data(&s).1 < 1 << 20, || format!("{:?}", data(&s)));
+
+        s.crash();
+        s.reopen();
+        assert_eq!(bases(&*open(&s, 2, DAY).0, 0), (0..waiting_batches).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn no_write_goes_to_a_hole_of_a_sparse_copy() {
+    for has_space in [true, false] {
+        let disk = SmallDisk::new(4 << 30);
+        let mut s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
+        fill(&[open(&s, 1, DAY)], 10, BATCH);
+        s.get().roll().unwrap();
+        fill(&[open(&s, 1, DAY)], 1, 100);
+        s.get().sync().unwrap();
+        s.crash();
+
+        let journal = s.path().join("journal");
+        let segments = || fs::read_dir(&journal).unwrap().flatten().map(|entry| entry.path());
+        let has_holes = || segments().flat_map(fs::metadata).any(|file| file.blocks() * 512 < file.len());
+        for segment in Vec::from_iter(segments()) {
+            let copy = segment.with_extension("copy");
+            let mut cp = std::process::Command::new("cp");
+            assert!(cp.arg("--sparse=always").args([&segment, &copy]).status().unwrap().success());
+            fs::rename(copy, segment).unwrap();
+        }
+        assert!(has_holes());
+
+        if !has_space {
+            disk.size.store(disk_usage(s.path()) + s.options.reserve_bytes, Ordering::Relaxed);
+        }
+        s.reopen();
+        wait("segments without holes", || !has_holes(), || format!("has space: {has_space}"));
+        assert_eq!(bases(&*open(&s, 1, DAY).0, 0), (0..11).collect::<Vec<_>>());
+    }
+}
+
+#[test]
 fn dead_bytes_without_erasure_rows_are_found_after_an_upgrade() {
     let options = StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() };
     let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, 1);

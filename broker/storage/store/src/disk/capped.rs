@@ -8,7 +8,7 @@ use std::{fs, io};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::io::{DiskIo, JournalFile, JournalIo, SegmentIo};
+use super::io::{DiskIo, JournalFile, JournalIo, STAT_BLOCK, SegmentIo};
 
 /// No store writes faster. A measurement is reused until the remaining space could have been filled at this rate.
 const MAX_BYTES_PER_SECOND: f64 = 4e9;
@@ -16,8 +16,6 @@ const MAX_AGE: Duration = Duration::from_secs(10);
 /// A measurement is also reused for this multiple of its CPU time, which bounds the cost of measuring. On a busy host,
 /// its elapsed time would keep it for seconds, and appends would fill the reserve meanwhile.
 const MIN_AGE_FACTOR: u32 = 20;
-/// The unit of `st_blocks`, in bytes.
-const STAT_BLOCK: u64 = 512;
 
 /// [`DiskIo`] for a store below `root`, whose files may take `max_bytes` in total.
 pub struct CappedIo {

@@ -127,6 +127,14 @@ impl JournalFile for FaultyFile {
         self.file.size()
     }
 
+    fn unallocated_bytes(&self) -> u64 {
+        self.file.unallocated_bytes()
+    }
+
+    fn allocate(&self) -> io::Result<()> {
+        self.file.allocate()
+    }
+
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         self.faults.writes.fetch_add(1, Ordering::SeqCst);
         self.faults.released.wait_while(&mut self.faults.held.lock(), |held| *held);

@@ -4,7 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 use rustix::fs::{FallocateFlags, fallocate};
@@ -14,6 +14,8 @@ use super::aligned::{ALIGN, AlignedBuf};
 
 /// Bytes per write when zeroing a segment.
 const ZERO_CHUNK: usize = 256 << 10;
+/// The unit of `st_blocks`, in bytes.
+pub(super) const STAT_BLOCK: u64 = 512;
 
 /// How a new segment is prepared and written.
 #[derive(Clone, Copy)]
@@ -42,6 +44,14 @@ pub trait JournalIo: Send + Sync {
 /// One segment. Buffers and positions are aligned to [`ALIGN`].
 pub trait JournalFile: Send + Sync {
     fn size(&self) -> u64;
+    /// The part of the size that has no disk space.
+    fn unallocated_bytes(&self) -> u64 {
+        0
+    }
+    /// Gives that part disk space, if the file system can. The contents stay.
+    fn allocate(&self) -> io::Result<()> {
+        Ok(())
+    }
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()>;
     /// Writes `parts` back to back into a [`SegmentIo::Buffered`] file. Nothing needs to be aligned.
     fn write_parts_at(&self, parts: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -77,6 +87,16 @@ fn open_file(path: &Path, create: bool) -> io::Result<(File, bool)> {
     }
 }
 
+/// Returns false if the file system cannot reserve space.
+fn try_allocate(file: &File, size: u64) -> io::Result<bool> {
+    // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
+    match fallocate(file, FallocateFlags::empty(), 0, size) {
+        Ok(()) => Ok(true),
+        Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// Passes `len` zeroes to `write` in chunks, each with its position, and calls `pause` after each.
 pub(crate) fn write_zeroes(len: u64, write: &dyn Fn(&[u8], u64) -> io::Result<()>, pause: &dyn Fn()) -> io::Result<()> {
     let zeroes = AlignedBuf::new(ZERO_CHUNK);
@@ -96,12 +116,7 @@ impl JournalIo for DiskIo {
             };
             let pause = if let SegmentIo::Zeroed(pause) = how { Some(pause) } else { None };
 
-            // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
-            let allocated = match fallocate(&file, FallocateFlags::empty(), 0, size) {
-                Ok(()) => true,
-                Err(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL) => false,
-                Err(error) => return Err(error.into()),
-            };
+            let allocated = try_allocate(&file, size)?;
             if !allocated && matches!(how, SegmentIo::Buffered) {
                 // Without allocated space, a full disk would fail a journal write.
                 return Err(io::ErrorKind::Unsupported.into());
@@ -161,6 +176,14 @@ impl DiskFile {
 impl JournalFile for DiskFile {
     fn size(&self) -> u64 {
         self.size
+    }
+
+    fn unallocated_bytes(&self) -> u64 {
+        self.file.metadata().map_or(0, |file| self.size.saturating_sub(file.blocks() * STAT_BLOCK))
+    }
+
+    fn allocate(&self) -> io::Result<()> {
+        try_allocate(&self.file, self.size).map(drop)
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {

@@ -24,6 +24,7 @@ pub(crate) struct SegmentFiles {
     pub segment_bytes: u64,
     write_once_bytes: u64,
     reserve_bytes: u64,
+    deletion_bytes: u64,
     /// See [`SegmentFiles::hold_space`].
     held_bytes: AtomicU64,
     /// Bytes of accepted batches that are not in RocksDB yet. All of them must fit on the disk.
@@ -51,6 +52,7 @@ impl SegmentFiles {
             segment_bytes: options.segment_bytes,
             write_once_bytes: options.write_once_bytes,
             reserve_bytes: options.reserve_bytes,
+            deletion_bytes: options.deletion_bytes(),
             held_bytes: AtomicU64::new(0),
             tail,
             tail_limit: AtomicU64::new(u64::MAX),
@@ -62,10 +64,18 @@ impl SegmentFiles {
     /// Classifies a file found at startup, and numbers new files above it.
     pub(super) fn adopt(&self, path: &Path, file: Arc<dyn JournalFile>) -> SegmentFile {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let usage = if name.ends_with(WRITE_ONCE_SUFFIX) { FileUsage::ReadOnly } else { self.usage_of(file.size()) };
+        let is_writable = !name.ends_with(WRITE_ONCE_SUFFIX) && self.fill_holes(&*file);
+        let usage = if is_writable { self.usage_of(file.size()) } else { FileUsage::ReadOnly };
         let number = name.split('.').next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
         self.next_file.fetch_max(number + 1, Ordering::Relaxed);
         SegmentFile { path: path.to_owned(), written: file.size(), file, usage, erasures: 0 }
+    }
+
+    /// Returns whether no write to the file can fail for lack of space. A sparse copy has holes in place of zeroes.
+    fn fill_holes(&self, file: &dyn JournalFile) -> bool {
+        let missing = file.unallocated_bytes();
+        let has_space = |(_, free)| free >= missing + self.reserve_bytes;
+        missing == 0 || (self.io.space(&self.dir).is_ok_and(has_space) && file.allocate().is_ok())
     }
 
     /// Whether a group of `bytes` fits into a standard-size segment.
@@ -97,6 +107,14 @@ impl SegmentFiles {
     /// May use the reserve, because the store cannot open without a segment.
     pub(super) fn create_first(&self, size: u64) -> io::Result<SegmentFile> {
         self.create(size.min(self.segment_bytes), SegmentIo::Zeroed(&|| ()))
+    }
+
+    /// As [`SegmentFiles::create_first`], but leaves the space that deletions need for their rows.
+    pub(super) fn create_in_reserve(&self, size: u64) -> io::Result<SegmentFile> {
+        if self.io.free_on_device(&self.dir)? < size + self.deletion_bytes {
+            return Err(io::Error::from_raw_os_error(libc::ENOSPC));
+        }
+        self.create_first(size)
     }
 
     pub(super) fn create_recycled(&self, pause: &dyn Fn()) -> io::Result<SegmentFile> {

@@ -38,6 +38,7 @@ pub(crate) enum FileUsage {
     /// Has each batch that stays in an SST block, and can become a data file.
     WriteOnce,
     /// A write-once file of an earlier run or a failed ingestion. RocksDB may have it, so it must not change.
+    /// Also a segment with holes for which the disk has no space.
     ReadOnly,
 }
 

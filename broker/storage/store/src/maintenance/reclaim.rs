@@ -29,7 +29,7 @@ pub(crate) fn step(core: &Core, urgency: Urgency) -> Result<Option<Duration>, St
     core.status.check()?;
     let engine = core.engine()?;
     // Reclaiming needs space for a few rows, which may exceed `log.dir.max.bytes`. Merges check their own needs.
-    let rows = core.options.reserve_bytes / 16;
+    let rows = core.options.deletion_bytes();
     if core.options.io.free_on_device(&core.path).is_ok_and(|free| free < rows) {
         return Err(core.full(rows));
     }

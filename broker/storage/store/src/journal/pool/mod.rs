@@ -94,6 +94,11 @@ impl State {
         SegmentFile { erasures: self.erasures, ..file }
     }
 
+    fn lend_new(&mut self, file: SegmentFile) -> SegmentFile {
+        self.regular += usize::from(file.usage == FileUsage::Recycled);
+        self.lend(file)
+    }
+
     fn is_zeroing(&self) -> bool {
         self.zeroing || !self.stale.is_empty()
     }
@@ -116,9 +121,7 @@ impl Pool {
     }
 
     fn register(&self, file: SegmentFile) -> SegmentFile {
-        let state = &mut *self.state.lock();
-        state.regular += usize::from(file.usage == FileUsage::Recycled);
-        state.lend(file)
+        self.state.lock().lend_new(file)
     }
 
     /// Lets [`Pool::take`] return write-once segments.
@@ -171,8 +174,8 @@ impl Pool {
                 return Ok(Some(state.lend(file)));
             }
 
-            let file = if state.sealed.len() + usize::from(state.ingesting) >= self.limit {
-                // The batches of every segment stay in memory until it is ingested.
+            let file = if state.sealed.len() + usize::from(state.ingesting) >= self.limit && !state.blocked {
+                // The batches of every segment stay in memory until it is ingested. A full disk accepts no new ones.
                 None
             } else if state.write_once_requested {
                 state.next_write_once.take()
@@ -185,9 +188,18 @@ impl Pool {
                 return Ok(Some(state.lend(file)));
             }
 
+            // The deletions that would free space need the journal too.
+            let size = bytes.next_multiple_of(ALIGN as u64).max(self.first_segment_bytes);
+            if state.blocked
+                && state.free.is_empty()
+                && !state.is_zeroing()
+                && let Ok(file) = MutexGuard::unlocked(&mut state, || self.files.create_in_reserve(size))
+            {
+                return Ok(Some(state.lend_new(file)));
+            }
+
             if state.no_space && state.sealed.is_empty() && !state.ingesting && !state.is_zeroing() {
-                // No segment exists to be recycled, and the deletions that would free space need the journal too.
-                let size = bytes.next_multiple_of(ALIGN as u64).max(self.first_segment_bytes);
+                // No segment exists to be recycled.
                 if state.regular == 0
                     && let Ok(file) = MutexGuard::unlocked(&mut state, || self.create_first(size))
                 {
