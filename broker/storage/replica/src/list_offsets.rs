@@ -131,10 +131,9 @@ impl Partition {
                     TimeQuery::Max => log.max_timestamp(),
                     TimeQuery::AtOrAfter(target) => log.offset_for_timestamp(target),
                 };
-                // An eviction may have removed the candidate, and the search then skips the other local ones.
-                let is_outdated = log.log_start() != start
-                    && log.remote_head().is_some()
-                    && matches!(found, Ok(None) | Err(LogError::OffsetOutOfRange { .. }));
+                // A deletion or an eviction may have removed the candidate, and the search then skips the other local ones.
+                let is_outdated =
+                    log.log_start() != start && matches!(found, Ok(None) | Err(LogError::OffsetOutOfRange { .. }));
                 if !is_outdated {
                     return Ok(found?);
                 }

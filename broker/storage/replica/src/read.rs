@@ -283,10 +283,15 @@ impl Partition {
             Some(step) => Some(step.last_offset()),
             None => data.batches.last().and_then(|bytes| BatchView::new(bytes)).map(|batch| batch.last_offset()),
         };
-        let Some(last) = last.filter(|_| spec.isolation == Isolation::ReadCommitted) else { return Ok(data) };
-        // Only a truncation unloads the state.
-        let aborted = self.log().aborted_txns(spec.offset, last + 1).ok_or(ReadError::NotLeader)?;
-        // Retention may have deleted the records, and with them their aborted transactions.
+        let Some(last) = last else { return Ok(data) };
+
+        let mut aborted = Vec::new();
+        if spec.isolation == Isolation::ReadCommitted {
+            // Only a truncation unloads the state.
+            aborted = self.log().aborted_txns(spec.offset, last + 1).ok_or(ReadError::NotLeader)?;
+        }
+
+        // After a deletion, the store skips to the new start, and the aborted transactions below it are gone.
         self.log().check_offset(spec.offset)?;
         Ok(FetchData { aborted, ..data })
     }

@@ -2,13 +2,16 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::common::{LONG, NODE, append, cx, produced, read};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{DirId, Image, PartitionImage, Record, TopicId};
 use millrace_records::BatchBuilder;
-use millrace_replica::{DirSetup, LeaderData, LogDerive, Partition, ReplicaManager, ReplicaOptions};
+use millrace_replica::{
+    DirSetup, Isolation, LeaderData, LogDerive, OffsetQuery, OffsetSpec, Partition, ReplicaManager, ReplicaOptions,
+};
 use millrace_store::{FaultyIo, RocksLogStore, StoreOptions, open_log_store};
 
 struct Disk {
@@ -209,6 +212,69 @@ async fn a_follower_that_skips_a_marker_on_a_full_disk_keeps_no_open_transaction
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reads_that_race_a_deletion_skip_nothing_and_lookups_succeed() {
+    const BATCHES: i64 = 3_000;
+    let disk = Disk::new(1, 1, TopicConfig::default());
+    let running = disk.start();
+    let partition = running.partition(0);
+    for _ in 0..=BATCHES {
+        append(&partition, 1);
+    }
+    partition.committed(BATCHES, LONG).await.unwrap();
+    running.stores[0].roll().unwrap();
+
+    let trimmed = partition.clone();
+    let deletions = std::thread::spawn(move || {
+        for start in 1..=BATCHES {
+            trimmed.log().set_log_start(start).unwrap();
+            std::thread::yield_now();
+        }
+    });
+
+    let spec = OffsetSpec::Timestamp(0);
+    let lookup =
+        OffsetQuery { spec, isolation: Isolation::ReadUncommitted, current_leader_epoch: -1, any_replica: false };
+    while !deletions.is_finished() {
+        let start = partition.log_start_offset();
+        if let Some(first) = read(&partition, start).await.ok().and_then(|data| data.batches.into_iter().next()) {
+            assert_eq!(millrace_records::BatchView::new(&first).unwrap().base_offset(), start);
+        }
+        assert!(partition.list_offset(lookup).await.unwrap().is_some());
+    }
+    deletions.join().unwrap();
+    running.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_truncated_on_a_full_disk_follows_a_deletion() {
+    let io = FaultyIo::new();
+    let faults = io.faults.clone();
+    let mut disk = Disk::new(1, 1, TopicConfig::default());
+    disk.options.io = Arc::new(io);
+
+    let running = disk.start();
+    let follower = running.partition(0);
+    for _ in 0..3 {
+        append(&follower, 10);
+    }
+    running.stores[0].roll().unwrap();
+
+    let delta = PartitionDelta { replicas: Some(vec![NODE, 2].into()), leader: Some(2), ..PartitionDelta::default() };
+    let change = Record::PartitionChange { topic: TopicId([1; 16]), index: 0, delta: Box::new(delta) };
+    Arc::make_mut(&mut disk.image).apply(&change);
+    running.manager.apply(&disk.image, &|_| disk.config.clone());
+    faults.set_full(true);
+    assert!(follower.log().truncate(20).is_err() && follower.log_end_offset() == 20);
+
+    let data = LeaderData { records: produced(1, 1000, (-1, -1, -1)).freeze(), high_watermark: 21, log_start: 10 };
+    assert!(follower.append_as_follower(data, 1).is_err());
+    assert_eq!(follower.log_start_offset(), 10);
+
+    faults.set_full(false);
+    running.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_partition_that_is_created_on_a_full_disk_opens_once_there_is_space() {
     let io = FaultyIo::new();
     let faults = io.faults.clone();
@@ -223,6 +289,15 @@ async fn a_partition_that_is_created_on_a_full_disk_opens_once_there_is_space() 
 
     faults.set_full(false);
     running.manager.apply(&with_topic, &|_| disk.config.clone());
-    assert_eq!((append(&running.partition(0), 1), running.manager.lacks_space()), (0, false));
+    assert!(!running.manager.lacks_space());
+
+    // If the store has measured the full disk, it refuses appends until its next measurement.
+    let partition = running.partition(0);
+    let deadline = Instant::now() + LONG;
+    while partition.append_as_leader(produced(1, 1000, (-1, -1, -1)), cx(-1)).is_err() {
+        assert!(Instant::now() < deadline, "no space for an append");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(partition.log_end_offset(), 1);
     running.stop();
 }
