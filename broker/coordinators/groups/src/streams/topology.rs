@@ -196,7 +196,8 @@ impl<'a> Planner<'a> {
             let mut fixed: BTreeMap<_, _> = sources.filter_map(|name| Some((name, self.existing(name)?))).collect();
             fixed.extend(repartitions.clone().filter(|t| t.partitions > 0).map(|t| (&t.name, t.partitions)));
 
-            let widest = repartitions.clone().filter_map(|topic| self.count(&topic.name)).max();
+            // As in Kafka, an existing topic keeps its count when its writer's source grows.
+            let widest = repartitions.clone().filter_map(|it| self.existing(&it.name).or(self.count(&it.name))).max();
             let Some(count) = fixed.values().next().copied().or(widest) else { continue };
             if fixed.values().any(|other| *other != count) {
                 let counts = fixed.iter().map(|(name, count)| format!("{name}={count}")).collect::<Vec<_>>().join(", ");

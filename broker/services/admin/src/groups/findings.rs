@@ -73,6 +73,9 @@ fn of_offsets(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -
             add(true, "rebalance in progress: waiting for the new assignment".to_owned());
         }
         "Reconciling" => add(true, "rebalance in progress: members are revoking and acquiring partitions".to_owned()),
+        "NotReady" => {
+            add(true, "a topic is missing or has the wrong partition count; the members' logs name it".to_owned());
+        }
         _ => {}
     }
 
@@ -173,6 +176,7 @@ mod tests {
         let idle = reported("Stable", vec![member(&[0]), member(&[])], &[position(0, 15)]);
         assert!(idle.contains("1 member(s) are idle"), "{idle}");
         assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 2 hours"), "{idle}");
+        assert!(reported("NotReady", vec![member(&[])], &[]).contains("wrong partition count"));
         let lost = reported("Empty", Vec::new(), &[position(0, 5), position(1, 21)]);
         assert!(
             lost.contains("deleted before they were read: t-0\n") && lost.contains("beyond the end: t-1\n"),

@@ -42,6 +42,10 @@ fn create(h: &Harness, name: &str, partitions: i32) {
     });
 }
 
+fn statuses(response: &StreamsHeartbeatResponse) -> Vec<Status> {
+    Vec::from_iter(response.statuses.iter().map(|(status, _)| *status))
+}
+
 pub(super) fn ready() -> Harness {
     let h = with_topic(3);
     for name in ["u", "r", "c"] {
@@ -140,8 +144,6 @@ fn the_threads_of_an_instance_share_one_endpoint_entry() {
 #[test]
 fn a_group_waits_for_its_topics_and_names_those_to_create() {
     let mut h = with_topic(3);
-    let statuses =
-        |response: &StreamsHeartbeatResponse| Vec::from_iter(response.statuses.iter().map(|(status, _)| *status));
     let joined = send(&mut h, request(0, 0, &Tasks::new())).unwrap();
     assert_eq!(
         (statuses(&joined), state(&h)),
@@ -158,6 +160,18 @@ fn a_group_waits_for_its_topics_and_names_those_to_create() {
     h.advance(1_000);
     let next = send(&mut h, request(0, next.member_epoch, &Tasks::new())).unwrap();
     assert_eq!(statuses(&next), [Status::IncorrectlyPartitionedTopics]);
+}
+
+#[test]
+fn a_join_of_repartitioned_streams_keeps_its_existing_topics() {
+    // The source has 3 partitions, and `r` and `c` have 4.
+    let mut topology = topology();
+    topology.subtopologies[0].source_topics.clear();
+    topology.subtopologies[0].copartition_groups[0].source_topics.clear();
+
+    let mut h = ready();
+    let joined = send(&mut h, StreamsHeartbeat { topology: Some(topology), ..request(0, 0, &Tasks::new()) }).unwrap();
+    assert_eq!(statuses(&joined), [Status::AssignmentDelayed]);
 }
 
 #[test]
