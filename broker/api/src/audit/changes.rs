@@ -176,6 +176,22 @@ pub fn codes_by_resource(response: &dyn Any) -> BTreeMap<String, BTreeSet<i16>> 
     all
 }
 
+/// The ACLs that a DeleteAcls response lists, each with its error code. A filter does not show them.
+pub fn deleted_acls(response: &dyn Any) -> impl Iterator<Item = (String, i16)> {
+    let results = response.downcast_ref::<DeleteAclsResponse>().into_iter().flat_map(|it| &it.filter_results);
+    results.flat_map(|result| &result.matching_acls).map(|deleted| {
+        let creation = AclCreation::default()
+            .with_resource_type(deleted.resource_type)
+            .with_resource_name(deleted.resource_name.clone())
+            .with_resource_pattern_type(deleted.pattern_type)
+            .with_principal(deleted.principal.clone())
+            .with_host(deleted.host.clone())
+            .with_operation(deleted.operation)
+            .with_permission_type(deleted.permission_type);
+        (acl(&creation), deleted.error_code)
+    })
+}
+
 /// A top-level code of 0 says nothing about the resources.
 fn failure(code: i16) -> Option<i16> {
     (code != 0).then_some(code)

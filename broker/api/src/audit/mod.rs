@@ -40,6 +40,12 @@ impl Change {
         let overall = changes::error_codes(response);
         let by_resource = changes::codes_by_resource(response);
 
+        // A filter that names exactly one ACL needs no second line.
+        let filters = BTreeSet::from_iter(&self.resources);
+        for (acl, code) in changes::deleted_acls(response).filter(|(acl, _)| !filters.contains(acl)) {
+            audit::record(|| with_outcome(self.entry.clone(), BTreeSet::from([code])).on(acl));
+        }
+
         for resource in std::mem::take(&mut self.resources) {
             // The response names a configured resource without its settings.
             let name = match resource.rsplit_once(" (") {

@@ -7,13 +7,14 @@ mod summary;
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use millrace_tasks::critical_thread;
 use parking_lot::Mutex;
+use rustix::fs::OFlags;
 
 pub use self::entry::{Entry, Event, Outcome};
 use self::summary::Window;
@@ -93,12 +94,8 @@ pub fn flush() {
         log.wait_left = MAX_WAIT;
     }
 
-    // Opening a pipe waits for a reader.
-    if !log.file.metadata().is_ok_and(|open| open.file_type().is_fifo()) {
-        match open_file(&log.path) {
-            Ok(file) => log.file = file,
-            Err(error) => log.error = Some(error),
-        }
+    if let Err(error) = log.reopen() {
+        log.error = Some(error);
     }
     if let Some(error) = log.error.take() {
         let lost_lines = std::mem::take(&mut log.lost_lines);
@@ -106,8 +103,15 @@ pub fn flush() {
     }
 }
 
+fn append_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.append(true).create(true).mode(0o600);
+    options
+}
+
+/// Waits for the reader of a pipe.
 fn open_file(path: &Path) -> io::Result<File> {
-    let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
+    let file = append_options().open(path)?;
     if file.metadata()?.file_type().is_fifo() {
         rustix::io::ioctl_fionbio(&file, true)?;
     }
@@ -115,6 +119,20 @@ fn open_file(path: &Path) -> io::Result<File> {
 }
 
 impl Log {
+    /// Never waits for the reader of a pipe, because requests wait for the lock.
+    fn reopen(&mut self) -> io::Result<()> {
+        let open = self.file.metadata()?;
+        let is_pipe = open.file_type().is_fifo();
+        if is_pipe && self.path.metadata().is_ok_and(|now| (now.dev(), now.ino()) == (open.dev(), open.ino())) {
+            return Ok(());
+        }
+
+        // A file in place of a removed pipe would keep its reader from creating it again.
+        let no_wait = OFlags::NONBLOCK.bits().cast_signed();
+        self.file = append_options().create(!is_pipe).custom_flags(no_wait).open(&self.path)?;
+        Ok(())
+    }
+
     fn write(&mut self, entry: &Entry) {
         if let Err(error) = entry.line().and_then(|line| self.write_line(line)) {
             self.lost_lines += 1;
