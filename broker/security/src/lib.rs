@@ -19,7 +19,7 @@ pub mod tls;
 
 pub use acl::{
     AclCache, Authorizer, AuthorizerConfig, BackingTopic, Decision, Denials, Denied, FIREHOSE_ID_CHARS, Granted,
-    OperationSet, Subject, VIDEO_ID_CHARS, is_protected_topic,
+    OperationSet, Subject, VIDEO_ID_CHARS, is_malformed_host, is_protected_topic,
 };
 pub use log_rate_limit::LogRateLimit;
 pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};

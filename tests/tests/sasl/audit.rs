@@ -1,5 +1,6 @@
 //! Authorization denials are logged with their reason and counted in a metric.
 
+use std::io::Read;
 use std::time::Duration;
 
 use millrace_tests::harness::{Broker, free_port, metrics, proc, require};
@@ -99,6 +100,75 @@ fn clients_authenticate_while_the_audit_pipe_has_no_reader() -> anyhow::Result<(
     Conn::open(port)?.log_in("paul", "p=a,ul")?;
     broker.wait_for_log("failed to write the audit log")?;
     Conn::open(port)?.log_in("paul", "p=a,ul")?;
+    broker.stop().map(drop)
+}
+
+#[test]
+fn the_audit_file_can_become_a_pipe_that_is_created_again() -> anyhow::Result<()> {
+    let (spec, port) = spec()?;
+    require::millrace(spec.peer);
+    let path = spec.dir.path().join("audit");
+    let spec = spec.set("audit.log.location", &path.display().to_string()).expect_log("failed to write the audit log");
+    let replace_by_pipe = || {
+        let pipe = path.with_extension("new");
+        assert!(require::command("mkfifo").arg(&pipe).status()?.success());
+        std::fs::rename(pipe, &path)
+    };
+
+    let broker = Broker::start(&spec)?;
+    replace_by_pipe()?;
+    broker.wait_for_log("failed to write the audit log")?;
+
+    for _ in 0..2 {
+        let mut reader = std::fs::File::options().read(true).write(true).open(&path)?;
+        rustix::io::ioctl_fionbio(&reader, true)?;
+        proc::wait_for("a line in the pipe", TIMEOUT, || {
+            Conn::open(port)?.log_in("paul", "p=a,ul")?;
+            Ok(reader.read(&mut [0]).ok())
+        })?;
+        replace_by_pipe()?;
+    }
+    broker.stop().map(drop)
+}
+
+#[test]
+fn a_deletion_by_filter_logs_each_deleted_acl() -> anyhow::Result<()> {
+    let (spec, _) = spec()?;
+    require::millrace(spec.peer);
+    let path = spec.dir.path().join("audit");
+    let spec = spec
+        .set("audit.log.location", &path.display().to_string())
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("super.users", "User:ANONYMOUS");
+
+    let broker = Broker::start(&spec)?;
+    let mut admin = Conn::open(broker.port())?;
+    admin.create_acls(&[rule("User:paul", 3, 2), rule("User:paul", 4, 3)])?;
+    admin.delete_acls(Some("User:paul"))?;
+
+    let log = std::fs::read_to_string(path)?;
+    for acl in ["Literal ACL: Deny Read", "Literal ACL: Allow Write", "Any ACL: Any Any"] {
+        assert_eq!(log.lines().filter(|line| line.contains("DeleteAcls") && line.contains(acl)).count(), 1, "{log}");
+    }
+    broker.stop().map(drop)
+}
+
+#[test]
+fn a_denial_of_a_malformed_range_is_refused() -> anyhow::Result<()> {
+    let (spec, _) = spec()?;
+    let spec = spec
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("super.users", "User:ANONYMOUS");
+    let broker = Broker::start(&spec)?;
+    let mut admin = Conn::open(broker.port())?;
+    let mut deny = |host| admin.create_acls(&[AclRule { host, ..rule("User:paul", 3, 2) }]);
+
+    for host in ["10.0.0.0/255.255.255.0", "10.0.0/24", "10.0.0.0/33", "10.0.0.0/24 ", "::ffff:10.0.0.0/120", ""] {
+        assert!(deny(host).unwrap_err().to_string().contains("error_code: 42"), "{host}");
+    }
+    for host in ["10.0.0.0/24", "2001:db8::/32", "10.0.0.1", "*"] {
+        deny(host)?;
+    }
     broker.stop().map(drop)
 }
 

@@ -1,8 +1,9 @@
 //! CreateAcls (`AclApis.handleCreateAcls`).
 
-use millrace_metadata::acl::Acl;
+use millrace_metadata::acl::{Acl, Permission};
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
+use millrace_security::is_malformed_host;
 use millrace_wire::messages::create_acls_request::AclCreation;
 use millrace_wire::messages::create_acls_response::AclCreationResult;
 use millrace_wire::messages::{CreateAclsRequest, CreateAclsResponse};
@@ -21,16 +22,12 @@ pub async fn handle(cx: NodeCx, request: CreateAclsRequest) -> Response<CreateAc
         return Response::Send(response(request.creations.iter().map(|_| Err(error.clone()))));
     }
 
-    let bindings: Vec<Result<Acl, InvalidBinding>> = request.creations.iter().map(parse).collect();
+    let bindings: Vec<Result<Acl, ApiError>> = request.creations.iter().map(parse).collect();
     let acls: Vec<Acl> = bindings.iter().flatten().cloned().collect();
     let mut created = create(&cx, acls).await.into_iter();
-    let results = bindings.into_iter().map(|binding| match binding {
-        Ok(_) => created.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())),
-        Err(InvalidBinding::Unknown) => Err(ApiError::new(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT)),
-        Err(InvalidBinding::FilterOnly) => {
-            let reason = "ANY and MATCH are valid only in filters; an ACL must use concrete values.";
-            Err(ApiError::new(ErrorCode::InvalidRequest, reason))
-        }
+    let results = bindings.into_iter().map(|binding| {
+        binding?;
+        created.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into()))
     });
 
     Response::Send(response(results))
@@ -45,13 +42,23 @@ fn codes(creation: &AclCreation) -> AclCodes {
     }
 }
 
-fn parse(creation: &AclCreation) -> Result<Acl, InvalidBinding> {
-    binding(
-        codes(creation),
-        creation.resource_name.to_string(),
-        creation.principal.to_string(),
-        creation.host.to_string(),
-    )
+fn parse(creation: &AclCreation) -> Result<Acl, ApiError> {
+    let name = creation.resource_name.to_string();
+    let parsed = binding(codes(creation), name, creation.principal.to_string(), creation.host.to_string());
+    let acl = parsed.map_err(|invalid| {
+        let reason = match invalid {
+            InvalidBinding::Unknown => UNKNOWN_ELEMENT,
+            InvalidBinding::FilterOnly => "ANY and MATCH are valid only in filters; an ACL must use concrete values.",
+        };
+        ApiError::new(ErrorCode::InvalidRequest, reason)
+    })?;
+
+    // Earlier releases accepted such a host. An Allow stays valid, because it grants nothing.
+    if acl.permission == Permission::Deny && is_malformed_host(&acl.host) {
+        let reason = "The host is not a valid CIDR range, so this ACL would deny nobody; write it like 10.0.0.0/24.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+    }
+    Ok(acl)
 }
 
 async fn create(cx: &NodeCx, acls: Vec<Acl>) -> Vec<Result<(), ApiError>> {

@@ -36,6 +36,15 @@ impl Host {
     }
 }
 
+/// Whether `host` is empty, or looks like a CIDR range and can match no client.
+pub fn is_malformed_host(host: &str) -> bool {
+    match Host::read(host) {
+        Host::Any => false,
+        Host::Network(net) => host.contains('/') && net.network().to_canonical() != net.network(),
+        Host::Unmatchable => host.is_empty() || host.contains('/'),
+    }
+}
+
 impl AclMatcher {
     pub fn new(acl: Arc<Acl>) -> AclMatcher {
         let principal = (acl.principal != WILDCARD_PRINCIPAL).then(|| Principal::read(&acl.principal));
