@@ -140,7 +140,7 @@ fn a_readable_key_and_a_key_file_with_a_byte_order_mark_start() -> Result<()> {
     broker.stop().map(drop)
 }
 
-fn tool(dir: &Path, line: &str) -> Result<()> {
+pub fn tool(dir: &Path, line: &str) -> Result<()> {
     let words = Vec::from_iter(line.split(' '));
     let (ok, output) = run(require::command(words[0]).current_dir(dir).args(&words[1..]), b"")?;
     ensure!(ok, "{line}: {output}");

@@ -9,7 +9,7 @@ use millrace_metadata::config::{Dynamic, TopicConfig, revision};
 use millrace_metadata::named_config::RevisionId;
 use millrace_metadata::names::escape_controls;
 use millrace_metadata::{ApiError, ErrorCode, Image};
-use millrace_security::tls::TlsContext;
+use millrace_security::tls::{TlsContext, TlsError, TlsSettings};
 use tokio::sync::watch;
 
 use crate::broker_config::BrokerConfig;
@@ -74,6 +74,7 @@ pub struct LiveConfig {
     changes: watch::Sender<Arc<BrokerConfig>>,
     /// The conflict that keeps the current dynamic values from taking effect.
     clash: ArcSwapOption<String>,
+    tls_in_use: ArcSwap<BTreeMap<String, Arc<TlsContext>>>,
 }
 
 impl LiveConfig {
@@ -88,6 +89,7 @@ impl LiveConfig {
             current: ArcSwap::new(config.clone()),
             changes: watch::Sender::new(config),
             clash: ArcSwapOption::empty(),
+            tls_in_use: ArcSwap::default(),
         })
     }
 
@@ -102,6 +104,7 @@ impl LiveConfig {
             current: ArcSwap::new(self.current()),
             changes: watch::Sender::new(self.current()),
             clash: ArcSwapOption::new(self.conflict()),
+            tls_in_use: ArcSwap::new(self.tls_in_use.load_full()),
         }
     }
 
@@ -219,12 +222,25 @@ impl LiveConfig {
         let current = self.current.load();
         let changed = outcome.config.tls.iter().filter(|(name, tls)| current.tls.get(*name) != Some(tls));
         for (name, tls) in changed {
-            let old = current.tls.get(name).and_then(|old| TlsContext::load(old).ok());
-            let new = TlsContext::load(tls);
-            let usable = new.and_then(|new| old.map_or(Ok(()), |old| new.may_replace(&old, tls)));
+            let usable = self.check_tls_change(name, current.tls.get(name), tls);
             usable.map_err(|reason| ConfigError::Invalid(format!("listener {name}: {reason}")))?;
         }
         Ok(())
+    }
+
+    fn check_tls_change(&self, listener: &str, old: Option<&TlsSettings>, new: &TlsSettings) -> Result<(), TlsError> {
+        let in_use = self.tls_in_use.load().get(listener).cloned();
+        let in_use = in_use.or_else(|| TlsContext::load(old?).ok().map(Arc::new));
+        let Some(in_use) = in_use else { return TlsContext::load(new).map(drop) };
+
+        let keeps_keystore = old.is_some_and(|old| old.has_keystore_of(new));
+        let next = if keeps_keystore { in_use.with_settings(new)? } else { TlsContext::load(new)? };
+        next.may_replace(&in_use, new)
+    }
+
+    /// Sets what the listeners serve, by name. Changes are compared with that, because the files may have changed since.
+    pub fn set_tls_in_use(&self, contexts: BTreeMap<String, Arc<TlsContext>>) {
+        self.tls_in_use.store(Arc::new(contexts));
     }
 
     /// Checks that the stored dynamic settings are in effect. A node must not start without them, because they may keep

@@ -24,7 +24,11 @@ fn of_listener(read: &Reader<'_>, name: &str, protocol: Protocol) -> TlsSettings
         let own = (read.value)(&format!("{prefix}{key}"));
         // SASL_SSL requests client certificates only if the listener's own setting says so (`ChannelBuilders.java`).
         let listener_only = protocol == Protocol::SaslSsl && key == "ssl.client.auth";
-        own.or_else(|| (read.value)(key).filter(|_| !listener_only))
+        let value = own.or_else(|| (read.value)(key).filter(|_| !listener_only));
+
+        // SASL gives the principal there, so a certificate needs no matching rule.
+        let is_unused_mapping = protocol == Protocol::SaslSsl && key == "ssl.principal.mapping.rules";
+        value.map(|value| if is_unused_mapping { format!("{value},DEFAULT") } else { value })
     })
 }
 

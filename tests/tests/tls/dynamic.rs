@@ -68,6 +68,32 @@ fn a_new_truststore_applies_while_the_certificate_is_refused() -> Result<()> {
 }
 
 #[test]
+fn a_change_is_compared_with_the_certificate_in_use() -> Result<()> {
+    const INVALID_REQUEST: i16 = 42;
+    let (spec, _, authority) = secured();
+    require::millrace(spec.peer);
+    let spec = spec.set("ssl.enabled.protocols", "TLSv1.2").expect_log("failed to reload certificates");
+    let renewed = spec.dir.path().join("renewed.pem").display().to_string();
+    fs::copy(authority.issue("broker"), &renewed)?;
+    let stranger = authority.issue("stranger");
+
+    let broker = Broker::start(&spec)?;
+    fs::remove_file(spec.setting("ssl.keystore.location").unwrap())?;
+    broker.wait_for_log("failed to reload certificates")?;
+
+    let admin = &mut Conn::open(broker.port())?;
+    for (key, value, code) in [
+        ("keystore.location", stranger.as_str(), INVALID_REQUEST),
+        ("cipher.suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", INVALID_REQUEST),
+        ("cipher.suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", 0),
+        ("keystore.location", &renewed, 0),
+    ] {
+        assert_eq!(alter(admin, &format!("listener.name.none.ssl.{key}"), Some(value))?, code, "{key}={value}");
+    }
+    broker.stop().map(drop)
+}
+
+#[test]
 fn anonymous_http_ports_close_when_a_listener_begins_to_request_certificates() -> Result<()> {
     let (spec, ..) = secured();
     require::millrace(spec.peer);

@@ -4,6 +4,7 @@ mod clients;
 mod dynamic;
 pub mod nodes;
 mod rotation;
+mod stores;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -112,6 +113,26 @@ fn a_name_outside_ascii_does_not_become_another_user() {
     client(&ascii).write("t", "hello").unwrap();
     let error = client(&kelvin_sign).write("t", "no").unwrap_err();
     assert!(error.contains("authoriz"), "{error}");
+    broker.stop().unwrap();
+}
+
+#[test]
+fn a_sasl_listener_admits_a_certificate_without_a_mapping_rule() {
+    let (spec, [_, requested, required], authority) = secured();
+    let protocols =
+        spec.setting("listener.security.protocol.map").unwrap().replace("required:SSL", "required:SASL_SSL");
+    let users = "org.apache.kafka.common.security.plain.PlainLoginModule required user_alice=\"wonder\";";
+    let spec = spec
+        .set("listener.security.protocol.map", &protocols)
+        .set("listener.name.required.sasl.enabled.mechanisms", "PLAIN")
+        .set("listener.name.required.plain.sasl.jaas.config", users)
+        .set("ssl.principal.mapping.rules", "RULE:^CN=(service-.*),O=tests$/$1/");
+    let broker = Broker::start(&spec).unwrap();
+
+    let laptop = authority.issue("laptop");
+    let client = |port, user| Client { port, ca_file: &authority.file, certificate: Some(&laptop), user };
+    client(required, Some(("PLAIN", "alice", "wonder"))).write("t", "hello").unwrap();
+    client(requested, None).write("t", "no").unwrap_err();
     broker.stop().unwrap();
 }
 

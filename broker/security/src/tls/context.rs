@@ -10,7 +10,7 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
-use rustls::sign::SingleCertAndKey;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, ClientConfig, ServerConfig, SupportedProtocolVersion};
 use thiserror::Error;
 use x509_parser::certificate::X509Certificate;
@@ -35,7 +35,9 @@ pub struct TlsContext {
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     rules: PrincipalRules,
-    identity: Arc<SingleCertAndKey>,
+    key: Arc<CertifiedKey>,
+    /// Whether an enabled cipher suite works with the key.
+    has_usable_suite: bool,
     certificate: CertificateInfo,
     trust: Option<Trust>,
     proof: NodeAuth,
@@ -92,7 +94,7 @@ impl TlsContext {
         let identity = keystore::identity(settings)?;
         let info = describe(&identity)?;
         let key = keystore::certified(identity, &cipher_suites::default_provider())?;
-        Self::build(settings, Arc::new(SingleCertAndKey::from(key)), info)
+        Self::build(settings, Arc::new(key), info)
     }
 
     /// Like [`TlsContext::load`], with this context's certificate and key in place of the keystore.
@@ -100,17 +102,21 @@ impl TlsContext {
     /// # Errors
     /// Names the setting, the file and the remedy.
     pub fn with_settings(&self, settings: &TlsSettings) -> Result<Self, TlsError> {
-        Self::build(settings, self.identity.clone(), self.certificate.clone())
+        Self::build(settings, self.key.clone(), self.certificate.clone())
     }
 
-    fn build(settings: &TlsSettings, identity: Arc<SingleCertAndKey>, info: CertificateInfo) -> Result<Self, TlsError> {
+    fn build(settings: &TlsSettings, key: Arc<CertifiedKey>, info: CertificateInfo) -> Result<Self, TlsError> {
         let rules = PrincipalRules::parse(&settings.principal_rules)?;
         let versions = cipher_suites::versions(&settings.protocols)?;
         let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
         let trusted = keystore::trusted(settings)?;
         let trust = (!trusted.is_empty()).then(|| Trust::new(trusted, provider.signature_verification_algorithms));
         let trust = trust.transpose().map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?;
-        let shared = Shared { provider, versions, identity, trust };
+        let has_usable_suite = provider.cipher_suites.iter().any(|suite| {
+            versions.contains(&suite.version()) && suite.usable_for_signature_algorithm(key.key.algorithm())
+        });
+
+        let shared = Shared { provider, versions, identity: Arc::new(SingleCertAndKey::from(key.clone())), trust };
         let server = Arc::new(shared.server(settings.client_auth)?);
         let client = shared.client(settings.check_host)?.map(Arc::new);
         let proof = match (settings.client_auth, settings.check_host) {
@@ -118,7 +124,7 @@ impl TlsContext {
             (_, false) => NodeAuth::AnyCertificate,
             (_, true) => NodeAuth::Certificate,
         };
-        Ok(Self { server, client, rules, identity: shared.identity, certificate: info, trust: shared.trust, proof })
+        Ok(Self { server, client, rules, key, has_usable_suite, certificate: info, trust: shared.trust, proof })
     }
 
     /// Validates a reload as Kafka does (`SslFactory.java`): clients and other brokers may depend on the certificate's
@@ -126,9 +132,14 @@ impl TlsContext {
     ///
     /// # Errors
     /// It has expired or is not valid yet. Or the subject changed or an alternative name was removed, and no setting
-    /// allows that. Or nodes use the listener, and its own truststore would stop accepting its certificate.
+    /// allows that. Or no cipher suite fits the key. Or nodes use the listener,
+    /// and its own truststore would stop accepting its certificate.
     pub fn may_replace(&self, old: &Self, settings: &TlsSettings) -> Result<(), TlsError> {
         self.check_certificate_change(old, settings)?;
+        if old.has_usable_suite && !self.has_usable_suite {
+            let reason = "none of them works with the certificate's key; enable one for its algorithm, or TLSv1.3";
+            return Err(TlsError::new("ssl.cipher.suites", reason));
+        }
 
         // The peers' truststores are unknown. One that accepted this node's certificate is probably the same as theirs.
         if settings.is_between_nodes

@@ -29,17 +29,25 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
     let oid = attribute.attr_type().to_id_string();
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == oid).map(|(_, keyword)| *keyword);
     let value = attribute.attr_value();
-    let text = std::str::from_utf8(value.as_bytes()).ok().filter(|_| is_text(value.tag()));
-    match (keyword, text) {
-        (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(text)),
+    match (keyword, decode(value.tag(), value.as_bytes())) {
+        (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
         (keyword, _) => format!("{}=#{}", keyword.unwrap_or(&oid), hex(&value.to_der_vec().unwrap_or_default())),
     }
 }
 
-/// Whether the value is formatted as text instead of hex. Java also formats BMPString as text, decoding its bytes as
-/// UTF-8, so two Chinese characters can read `root`. Hex prevents that impersonation.
-fn is_text(tag: Tag) -> bool {
-    matches!(tag, Tag::PrintableString | Tag::TeletexString | Tag::Ia5String | Tag::GeneralString | Tag::Utf8String)
+/// `None` for a value that is formatted as hex. Java replaces invalid characters instead, which merges distinct names.
+fn decode(tag: Tag, bytes: &[u8]) -> Option<String> {
+    match tag {
+        Tag::Utf8String => String::from_utf8(bytes.to_vec()).ok(),
+        Tag::PrintableString | Tag::TeletexString | Tag::Ia5String | Tag::GeneralString => {
+            Some(bytes.iter().copied().map(char::from).collect())
+        }
+        Tag::BmpString => {
+            let (units, []) = bytes.as_chunks() else { return None };
+            units.iter().map(|unit| char::from_u32(u16::from_be_bytes(*unit).into())).collect()
+        }
+        _ => None,
+    }
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -63,4 +71,26 @@ fn escaped(value: &str) -> String {
     }
 
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The texts are those of `X500Principal` in JDK 25.
+    #[test]
+    fn each_string_type_has_javas_encoding() {
+        for (tag, bytes, expected) in [
+            (Tag::BmpString, &b"\0s\0_\0v"[..], Some("s_v")),
+            (Tag::TeletexString, b"M\xfcller", Some("Müller")),
+            (Tag::TeletexString, b"M\xc3\xbcller", Some("MÃ¼ller")),
+            (Tag::Ia5String, b"M\xfc", Some("Mü")),
+            (Tag::UniversalString, b"\0\0\0a", None),
+            (Tag::BmpString, b"\xd8\x3d", None),
+            (Tag::BmpString, b"\0a\0", None),
+            (Tag::Utf8String, b"M\xfc", None),
+        ] {
+            assert_eq!(decode(tag, bytes).as_deref(), expected, "{tag} {bytes:?}");
+        }
+    }
 }

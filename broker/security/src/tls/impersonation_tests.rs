@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rcgen::string::BmpString;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, DnValue, IsCa, Issuer, KeyPair,
-    date_time_ymd,
+    KeyUsagePurpose, date_time_ymd,
 };
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -31,12 +31,16 @@ fn client(name: &str, is_ca: IsCa) -> (Certificate, Issuer<'static, KeyPair>) {
 
 /// Whether a truststore with `trusted` accepts the client certificate.
 fn accepts(trusted: &[&CertificateDer<'static>], presented: &CertificateDer<'static>) -> bool {
+    accepts_chain(trusted, presented, &[])
+}
+
+fn accepts_chain(trusted: &[&CertificateDer<'static>], presented: &CertificateDer, chain: &[CertificateDer]) -> bool {
     let provider = Arc::new(provider(&[]).unwrap());
     let trusted = trusted.iter().map(|certificate| (*certificate).clone()).collect();
     let trust = Trust::new(trusted, provider.signature_verification_algorithms).unwrap();
     let verifier = ClientVerifier::new(trust, true, provider).unwrap();
     assert!(!verifier.root_hint_subjects().is_empty(), "clients choose their certificate by these");
-    verifier.verify_client_cert(presented, &[], UnixTime::now()).is_ok()
+    verifier.verify_client_cert(presented, chain, UnixTime::now()).is_ok()
 }
 
 #[test]
@@ -52,6 +56,25 @@ fn trusted_client_certificate_is_not_a_ca() {
     }
 }
 
+#[test]
+fn an_intermediate_ca_needs_the_usage_to_sign_certificates() {
+    let (root, root_issuer) = client("root", IsCa::Ca(BasicConstraints::Unconstrained));
+    for (usages, is_accepted) in [
+        (vec![], true),
+        (vec![KeyUsagePurpose::KeyCertSign], true),
+        (vec![KeyUsagePurpose::DigitalSignature], false),
+        (vec![KeyUsagePurpose::CrlSign], false),
+    ] {
+        let (mut params, key) = (named("intermediate"), KeyPair::generate().unwrap());
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = usages.clone();
+        let chain = [params.signed_by(&key, &root_issuer).unwrap().der().clone()];
+
+        let leaf = named("admin").signed_by(&KeyPair::generate().unwrap(), &Issuer::new(params, key)).unwrap();
+        assert_eq!(accepts_chain(&[root.der()], leaf.der(), &chain), is_accepted, "{usages:?}");
+    }
+}
+
 /// The UTF-16 encoding of these two characters is the bytes of `root`.
 #[test]
 fn bmp_string_cannot_impersonate_root() {
@@ -63,7 +86,7 @@ fn bmp_string_cannot_impersonate_root() {
         context.principal(Some(&[certificate.der().clone()])).unwrap().name().to_owned()
     };
     let disguised = BmpString::try_from("\u{726f}\u{6f74}").unwrap();
-    assert_eq!(name(DnValue::BmpString(disguised)), "CN=#1e04726f6f74");
+    assert_eq!(name(DnValue::BmpString(disguised)), "CN=\u{726f}\u{6f74}");
     assert_eq!(name(DnValue::Utf8String("root".to_owned())), "CN=root");
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use regex_syntax::ast::{
     self, Assertion, AssertionKind, Ast, ClassPerl, ClassPerlKind, ClassSetItem, ClassUnicode, ClassUnicodeKind, Flag,
-    FlagsItemKind, Literal, LiteralKind, Span, SpecialLiteralKind, Visitor,
+    FlagsItemKind, Literal, LiteralKind, Repetition, RepetitionKind, Span, SpecialLiteralKind, Visitor,
 };
 
 use super::java_case::Folding;
@@ -150,6 +150,10 @@ impl Translator<'_> {
     }
 }
 
+fn is_possessive(outer: &Repetition) -> bool {
+    outer.op.kind == RepetitionKind::OneOrMore && outer.greedy && matches!(*outer.ast, Ast::Repetition(_))
+}
+
 impl Visitor for Translator<'_> {
     type Output = Vec<(Range<usize>, String)>;
     type Err = Infallible;
@@ -182,8 +186,11 @@ impl Visitor for Translator<'_> {
     }
 
     fn visit_post(&mut self, node: &Ast) -> Result<(), Infallible> {
-        if matches!(node, Ast::Group(_)) {
-            self.flags = self.outer.pop().unwrap_or_default();
+        match node {
+            Ast::Group(_) => self.flags = self.outer.pop().unwrap_or_default(),
+            // `regex` would read the possessive `a{2}+` as `(a{2})+`.
+            Ast::Repetition(outer) if is_possessive(outer) => self.replace(outer.op.span, ""),
+            _ => {}
         }
         Ok(())
     }
@@ -267,6 +274,9 @@ mod tests {
             (r"(?i)\p{IsGreek}+", "\u{b5}μ", Some("μ")),
             (r"\<a\>", "<a>", Some("<a>")),
             (r"a\v", "a\n", Some("a\n")),
+            (r"[a-z]{1,5}+", "adminadmin", Some("admin")),
+            (r"(?:ab)?+", "abab", Some("ab")),
+            (r"a++b*+", "aabb", Some("aabb")),
             (r"a.+", "ab\u{2028}c", Some("ab")),
             (r"(?s)a.+", "ab\u{2028}c", Some("ab\u{2028}c")),
         ] {

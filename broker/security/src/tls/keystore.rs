@@ -5,7 +5,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use p12_keystore::{KeyStore, Pkcs12Archive, Pkcs12ImportPolicy, error::Error as P12Error};
+use p12_keystore::{CertificateBag, KeyStore, Pkcs12Archive, Pkcs12ImportPolicy, error::Error as P12Error};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -13,6 +13,7 @@ use rustls::sign::CertifiedKey;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
+use super::ec_key;
 use super::error::TlsError;
 use super::jks;
 use super::pem::{self, Section};
@@ -68,10 +69,13 @@ pub fn identity(settings: &TlsSettings) -> Result<Identity, TlsError> {
 /// Loads the private key and checks that it matches the certificate.
 pub fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
     let Identity { chain, key } = identity;
-    let key = provider.key_provider.load_private_key(key).map_err(|_| {
+    let leaf = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
+    let completed = leaf.as_ref().and_then(|(_, leaf)| ec_key::with_public_key(&key, leaf.public_key()));
+
+    let load = |key| provider.key_provider.load_private_key(key).ok();
+    let key = load(key).or_else(|| load(completed?)).ok_or_else(|| {
         TlsError::new(KEYSTORE, "its private key cannot be used; make one for RSA (2048 bits or more), EC or Ed25519")
     })?;
-    let leaf = chain.first().and_then(|certificate| X509Certificate::from_der(certificate).ok());
     if let (Some(public), Some((_, leaf))) = (key.public_key(), leaf)
         && public.as_ref() != leaf.public_key().raw
     {
@@ -110,7 +114,10 @@ pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, T
                 None => {
                     let read = |password: &str| Pkcs12Archive::from_pkcs12(&content.bytes, password);
                     let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(invalid)?;
-                    archive.certs.iter().map(|bag| owned_certificate(bag.cert.as_der())).collect()
+                    // The CAs in a key's chain are not trusted. OpenSSL marks no certificate of an archive without keys.
+                    let is_trusted =
+                        |bag: &&CertificateBag| bag.trusted || bag.local_key_id.is_some() || archive.keys.is_empty();
+                    archive.certs.iter().filter(is_trusted).map(|bag| owned_certificate(bag.cert.as_der())).collect()
                 }
             };
 

@@ -5,6 +5,7 @@ mod cipher_suites;
 mod client;
 mod context;
 mod distinguished_name;
+mod ec_key;
 mod error;
 #[cfg(test)]
 mod impersonation_tests;

@@ -152,7 +152,7 @@ impl Replace {
 }
 
 /// Parses Java's replacement syntax. `$1` is a group, taking as many digits as still name an existing group, and a
-/// backslash escapes the next character. As in Kafka, a reference to a missing group is literal text.
+/// backslash escapes the next character. As in Kafka, a reference beyond the last group is literal text.
 fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     let mut text = String::new();
@@ -167,6 +167,12 @@ fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
                 };
 
                 let mut group = first as usize;
+                if group > 0 && groups == 0 {
+                    // Kafka rejects every client that the rule matches.
+                    return Err(format!(
+                        "the pattern has no group, so ${group} would make all clients one user; put the name in parentheses"
+                    ));
+                }
                 if group > groups {
                     text.push('$');
                     continue;
@@ -280,6 +286,10 @@ mod tests {
         assert_eq!(apply(r"RULE:CN=(.*)/\$\1$1/", "CN=a").as_deref(), Some("$1a"));
         assert_eq!(apply("RULE:CN=a/x/", "CN=ab"), None);
         assert!(parse("RULE:CN=(a)/$/").is_err());
+        assert_eq!(apply("RULE:^CN=a$/$0/", "CN=a").as_deref(), Some("CN=a"));
+        for rule in ["RULE:^CN=.*$/$1/", "RULE:^CN=(?:.*)$/user-$2/L", r"DEFAULT,RULE:\(.*\)/$1/"] {
+            assert!(parse(rule).unwrap_err().to_string().contains("one user"), "{rule}");
+        }
         assert!(parse("RULE:CN=(?=a)/x/").unwrap_err().to_string().contains("look-around"));
         assert!(parse(r"RULE:CN=([\w-.]+)/$1/").unwrap_err().to_string().contains("range"));
     }

@@ -68,6 +68,14 @@ pub const SETTINGS: [&str; 18] = [
 ];
 
 impl TlsSettings {
+    /// Whether both name the same certificate and key.
+    pub fn has_keystore_of(&self, other: &TlsSettings) -> bool {
+        self.keystore == other.keystore
+            && self.key == other.key
+            && self.chain == other.chain
+            && self.key_password == other.key_password
+    }
+
     /// `value` returns the effective value of a setting: the listener's, else the broker's, else the default.
     pub fn read(value: &dyn Fn(&str) -> Option<String>) -> Self {
         let text = |key: &str| value(key).map(|v| v.trim().to_owned()).filter(|v| !v.is_empty());

@@ -115,6 +115,11 @@ impl Trust {
     }
 }
 
+/// The certificates of a peer's chain that may sign others. webpki ignores their key usage.
+pub fn issuers<'a>(intermediates: &[CertificateDer<'a>]) -> Vec<CertificateDer<'a>> {
+    intermediates.iter().filter(|certificate| parse(certificate).is_some_and(|it| is_ca(&it))).cloned().collect()
+}
+
 /// Whether the certificate may act as a trust anchor (Java's `PKIXValidator.verifyTrustAnchor`).
 fn is_ca(certificate: &X509Certificate<'_>) -> bool {
     if certificate.version() != X509Version::V3 {

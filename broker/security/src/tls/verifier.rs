@@ -11,7 +11,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use super::truststore::Trust;
+use super::truststore::{Trust, issuers};
 
 /// The signature methods that both verifier traits of `rustls` require, delegated to the [`Trust`] in a field.
 macro_rules! signature_methods {
@@ -79,7 +79,7 @@ impl ClientCertVerifier for ClientVerifier {
         }
 
         let verified = match &self.webpki {
-            Some(webpki) => webpki.verify_client_cert(end_entity, intermediates, now),
+            Some(webpki) => webpki.verify_client_cert(end_entity, &issuers(intermediates), now),
             None => Err(CertificateError::UnknownIssuer.into()),
         };
         match verified {
@@ -114,7 +114,8 @@ impl ServerCertVerifier for ServerVerifier {
             let parsed = ParsedCertificate::try_from(end_entity)?;
             if !accepted {
                 let algorithms = trust.algorithms.all;
-                verify_server_cert_signed_by_trust_anchor(&parsed, &trust.roots, intermediates, now, algorithms)?;
+                let issuers = issuers(intermediates);
+                verify_server_cert_signed_by_trust_anchor(&parsed, &trust.roots, &issuers, now, algorithms)?;
             }
             if self.check_host {
                 verify_server_name(&parsed, server_name)?;
