@@ -24,6 +24,8 @@ use crate::settings::{Settings, definition};
 use crate::tiering::{S3Options, s3_options};
 
 type Values = Arc<BTreeMap<String, String>>;
+/// By listener: the settings that it has last tried to apply, and its context.
+type TlsInUse = BTreeMap<String, (TlsSettings, Arc<TlsContext>)>;
 
 #[derive(Debug, Clone, Default)]
 struct DynamicValues {
@@ -74,7 +76,7 @@ pub struct LiveConfig {
     changes: watch::Sender<Arc<BrokerConfig>>,
     /// The conflict that keeps the current dynamic values from taking effect.
     clash: ArcSwapOption<String>,
-    tls_in_use: ArcSwap<BTreeMap<String, Arc<TlsContext>>>,
+    tls_in_use: ArcSwap<TlsInUse>,
 }
 
 impl LiveConfig {
@@ -229,8 +231,9 @@ impl LiveConfig {
     }
 
     fn check_tls_change(&self, listener: &str, old: Option<&TlsSettings>, new: &TlsSettings) -> Result<(), TlsError> {
-        let in_use = self.tls_in_use.load().get(listener).cloned();
-        let in_use = in_use.or_else(|| TlsContext::load(old?).ok().map(Arc::new));
+        // Until the listener has applied the previous change, its files say what it is about to serve.
+        let applied = self.tls_in_use.load().get(listener).cloned().filter(|(settings, _)| Some(settings) == old);
+        let in_use = applied.map(|(_, context)| context).or_else(|| TlsContext::load(old?).ok().map(Arc::new));
         let Some(in_use) = in_use else { return TlsContext::load(new).map(drop) };
 
         let keeps_keystore = old.is_some_and(|old| old.has_keystore_of(new));
@@ -238,8 +241,8 @@ impl LiveConfig {
         next.may_replace(&in_use, new)
     }
 
-    /// Sets what the listeners serve, by name. Changes are compared with that, because the files may have changed since.
-    pub fn set_tls_in_use(&self, contexts: BTreeMap<String, Arc<TlsContext>>) {
+    /// Sets what the listeners serve. Changes are compared with that, because the files may have changed since.
+    pub fn set_tls_in_use(&self, contexts: TlsInUse) {
         self.tls_in_use.store(Arc::new(contexts));
     }
 

@@ -131,7 +131,7 @@ impl Partition {
                     TimeQuery::Max => log.max_timestamp(),
                     TimeQuery::AtOrAfter(target) => log.offset_for_timestamp(target),
                 };
-                // A deletion or an eviction may have removed the candidate, and the search then skips the other local ones.
+                // If a deletion or an eviction has removed the candidate, the search skips the other local ones.
                 let is_outdated =
                     log.log_start() != start && matches!(found, Ok(None) | Err(LogError::OffsetOutOfRange { .. }));
                 if !is_outdated {

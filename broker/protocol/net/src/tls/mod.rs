@@ -61,6 +61,12 @@ impl ListenerTls {
         self.context.load_full()
     }
 
+    /// The settings of the latest load attempt, and the context that it has left.
+    fn in_use(&self) -> (TlsSettings, Arc<TlsContext>) {
+        let loaded = self.loaded.lock();
+        (loaded.settings.clone(), self.context())
+    }
+
     /// Reloads if the settings or files changed, and returns whether they did. Blocks on disk I/O.
     ///
     /// # Errors

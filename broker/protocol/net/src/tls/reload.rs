@@ -38,7 +38,7 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
         if check.await.is_ok() && warning_due {
             last_warning = Some(Instant::now());
         }
-        live.set_tls_in_use(listeners.iter().map(|tls| (tls.listener().to_owned(), tls.context())).collect());
+        live.set_tls_in_use(listeners.iter().map(|tls| (tls.listener().to_owned(), tls.in_use())).collect());
 
         // If the sender is gone, the settings cannot change, but the files still can.
         if let Ok(Err(_)) = tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await {
