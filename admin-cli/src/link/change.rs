@@ -7,8 +7,8 @@ use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, LinkPropert
 use serde::Serialize;
 
 use super::comparison::{Comparison, Difference, SHORT_WAIT};
+use super::losses::alteration_losses;
 use super::options::{LINKED, SettingOptions, SourceOptions};
-use super::overrides::override_losses;
 use super::requests::{alter, check_source, describe, describe_refreshed};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
@@ -133,7 +133,7 @@ impl Subcommand for Alter {
         if let Some(link) = &before
             && self.safety.shows_losses()
         {
-            let losses = override_losses(&client, link, &settings).await;
+            let losses = alteration_losses(&client, link, &settings).await;
             for loss in &losses {
                 warn(loss);
             }

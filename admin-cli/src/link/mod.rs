@@ -3,9 +3,9 @@
 mod change;
 mod check;
 mod comparison;
+mod losses;
 mod move_group;
 mod options;
-mod overrides;
 mod promote;
 mod requests;
 mod status;

@@ -144,13 +144,23 @@ fn a_later_retention_of_a_paused_link_keeps_the_records_of_an_existing_copy() ->
 fn a_change_of_the_link_that_deletes_records_says_so() -> Result<()> {
     let mut pair = Pair::single_nodes()?;
     pair.source.create_topic("orders", 1, 1, &[])?;
-    let link = pair.link(&["-c", "topic.config.retention.ms=-1"])?;
+    let settings = [
+        "topic.config.retention.ms=-1",
+        "topic.config.cleanup.policy=delete",
+        "sync.topic.configs.enabled=false",
+        "config.properties.exclude=retention.bytes",
+    ];
+    let link = pair.link(&settings.map(|setting| ["-c", setting]).concat())?;
     pair.wait_for_bounds("orders")?;
 
     for (change, warning) in [
         (["-c", "topic.config.retention.ms=60000"], Some("In orders and possibly other copies: retention.ms becomes")),
         (["-c", "topic.config.retention.bytes=1000"], Some("retention.bytes becomes 1000")),
         (["--unset", "topic.config.retention.ms"], Some("follow the source's retention.ms again")),
+        (["--unset", "topic.config.cleanup.policy"], Some("follow the source's cleanup.policy again")),
+        (["--unset", "sync.topic.configs.enabled"], Some("follow the source's settings again")),
+        (["--unset", "config.properties.exclude"], Some("formerly excluded settings")),
+        (["-c", "delete.missing.topics.after.seconds=60"], Some("topics that the source no longer has")),
         (["-c", "topic.config.retention.ms=-1"], None),
         (["--throttle", "10"], None),
     ] {
