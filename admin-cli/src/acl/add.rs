@@ -1,7 +1,10 @@
 //! `millrace acl add`.
 
+use std::net::IpAddr;
+
 use clap::Args;
 use millrace_client::admin::acls::ALL_ACLS;
+use millrace_metadata::acl::{Acl, Permission, WILDCARD};
 
 use super::binding::{AclOptions, Changed, Operations, Resource, Rule, principal, rules};
 use super::lockout;
@@ -41,6 +44,13 @@ impl Subcommand for Add {
         let wanted = rules(&self.principal, &self.operations, &self.resource, &self.options)?;
         let client = cx.cluster().await?;
         let there = client.describe_acls(&ALL_ACLS).await?;
+        if let Some(rule) = wanted.iter().find(|rule| denies_nobody(rule)) {
+            warn(&format!(
+                "no client has the address {}, so this denies nobody; give an IP address or a network",
+                rule.host
+            ));
+        }
+
         let mut missing = wanted;
         missing.retain(|rule| !there.contains(rule));
 
@@ -63,4 +73,10 @@ impl Subcommand for Add {
 
         Ok(Changed { dry_run: self.guard.dry_run(), rules, done: "added" })
     }
+}
+
+/// As in Kafka, a host name is accepted and never matches. The broker validates networks.
+fn denies_nobody(rule: &Acl) -> bool {
+    let is_address = rule.host.parse::<IpAddr>().is_ok_and(|address| address.to_canonical() == address);
+    rule.permission == Permission::Deny && rule.host != WILDCARD && !rule.host.contains('/') && !is_address
 }

@@ -3,7 +3,7 @@
 use std::io::Read;
 use std::time::Duration;
 
-use millrace_tests::harness::{Broker, free_port, metrics, proc, require};
+use millrace_tests::harness::{Broker, free_port, metrics, proc, program, require};
 use millrace_tests::raw::{AclRule, Conn, FetchPart, ProducePart, sample_batch};
 
 use crate::sasl::broker::spec;
@@ -168,6 +168,14 @@ fn a_denial_of_a_malformed_range_is_refused() -> anyhow::Result<()> {
     }
     for host in ["10.0.0.0/24", "2001:db8::/32", "10.0.0.1", "*"] {
         deny(host)?;
+    }
+
+    for (host, is_warned) in [("localhost", true), ("10.0.0.*", true), ("::ffff:10.0.0.2", true), ("10.0.0.2", false)] {
+        let mut add = std::process::Command::new(program("millrace"));
+        add.args(["-b", &broker.addr(), "acl", "add", "paul", "read", "topic", "orders", "--deny", "--host", host]);
+        let done = add.output()?;
+        assert!(done.status.success(), "{done:?}");
+        assert_eq!(String::from_utf8(done.stderr)?.contains("denies nobody"), is_warned, "{host}");
     }
     broker.stop().map(drop)
 }
