@@ -22,10 +22,11 @@ pub fn free_bytes(dir: &Path) -> std::io::Result<u64> {
 
 /// Only a start releases it. A running node would lose the space to whatever filled the disk.
 pub fn release(dir: &Path) {
+    let bytes = allocated_bytes(&dir.join(FILE));
     if fs::remove_file(dir.join(FILE)).is_ok() {
         // Some file systems return the space with their next commit.
         drop(File::open(dir).and_then(|dir| dir.sync_all()));
-        tracing::warn!(dir = %dir.display(), "the disk is full; released {BYTES} reserved bytes to start");
+        tracing::warn!(dir = %dir.display(), "the disk is full; released {bytes} reserved bytes to start");
     }
 }
 
@@ -40,11 +41,15 @@ pub async fn keep(mut dirs: Vec<PathBuf>) {
 /// False if it is worth trying again.
 fn create(dir: &Path) -> bool {
     let path = dir.join(FILE);
-    // A sparse copy has the length without the space.
-    if path.metadata().is_ok_and(|file| file.blocks() * STAT_BLOCK >= BYTES) {
+    if allocated_bytes(&path) >= BYTES {
         return true;
     }
     let allocate = |file| fallocate(file, FallocateFlags::empty(), 0, BYTES);
     free_bytes(dir).is_ok_and(|free| free >= MIN_FREE_BYTES)
         && File::create(path).is_ok_and(|file| allocate(file) != Err(rustix::io::Errno::NOSPC))
+}
+
+/// A sparse copy has the length without the space.
+fn allocated_bytes(path: &Path) -> u64 {
+    path.metadata().map_or(0, |file| file.blocks() * STAT_BLOCK)
 }
