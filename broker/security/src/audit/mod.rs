@@ -121,15 +121,16 @@ fn open_file(path: &Path) -> io::Result<File> {
 impl Log {
     /// Never waits for the reader of a pipe, because requests wait for the lock.
     fn reopen(&mut self) -> io::Result<()> {
-        let open = self.file.metadata()?;
-        let is_pipe = open.file_type().is_fifo();
-        if is_pipe && self.path.metadata().is_ok_and(|now| (now.dev(), now.ino()) == (open.dev(), open.ino())) {
+        let pipe = self.file.metadata().ok().filter(|open| open.file_type().is_fifo());
+        if let Some(open) = &pipe
+            && self.path.metadata().is_ok_and(|now| (now.dev(), now.ino()) == (open.dev(), open.ino()))
+        {
             return Ok(());
         }
 
         // A file in place of a removed pipe would keep its reader from creating it again.
         let no_wait = OFlags::NONBLOCK.bits().cast_signed();
-        self.file = append_options().create(!is_pipe).custom_flags(no_wait).open(&self.path)?;
+        self.file = append_options().create(pipe.is_none()).custom_flags(no_wait).open(&self.path)?;
         Ok(())
     }
 

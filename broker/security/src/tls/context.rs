@@ -132,8 +132,8 @@ impl TlsContext {
     ///
     /// # Errors
     /// It has expired or is not valid yet. Or the subject changed or an alternative name was removed, and no setting
-    /// allows that. Or no cipher suite fits the key. Or nodes use the listener,
-    /// and its own truststore would stop accepting its certificate.
+    /// allows that. Or no cipher suite fits the key. Or nodes use the listener, and its own truststore would stop
+    /// accepting its certificate.
     pub fn may_replace(&self, old: &Self, settings: &TlsSettings) -> Result<(), TlsError> {
         self.check_certificate_change(old, settings)?;
         if old.has_usable_suite && !self.has_usable_suite {
