@@ -15,7 +15,8 @@ pub enum StoreError {
     /// Stored data is missing, malformed or fails its checksum.
     #[error("{path}: {what}")]
     Corrupt { path: String, what: String },
-    /// The directory is locked, unwritable or of a newer format. The open changed nothing.
+    /// The directory is locked, unwritable or of a newer format. The open changed nothing. For a read, the process
+    /// lacks descriptors or memory.
     #[error("{path}: {what}")]
     Refused { path: String, what: String },
     /// The log was deleted or the store closed.

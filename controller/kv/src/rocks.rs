@@ -102,7 +102,12 @@ pub fn write_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
 }
 
 pub fn read_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
-    corrupt(path, format!("cannot read: {error}"))
+    let what = format!("cannot read: {error}");
+    // A lack of descriptors passes, and must not start a repair.
+    if what.contains("Too many open files") {
+        return StoreError::Refused { path: path.display().to_string(), what };
+    }
+    corrupt(path, what)
 }
 
 pub fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {

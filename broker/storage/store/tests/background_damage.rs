@@ -3,6 +3,7 @@
 use std::fs;
 
 use millrace_store::*;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::common::*;
 
@@ -41,6 +42,26 @@ fn ingestion_continues_before_and_after_a_repair() {
     log.append(batch(3, 1, 100)).unwrap();
     s.ingest();
     assert_eq!(bases(&*log, 0), [0, 1, 2, 3]);
+}
+
+/// Changes a limit of the whole process, which nextest gives to each test.
+#[test]
+fn a_lack_of_descriptors_is_no_damage() {
+    let mut s = OnDisk::new();
+    open(&s, 1).0.append(batch(0, 1, BATCH_BYTES)).unwrap();
+    s.get().roll().unwrap();
+    s.close();
+    s.reopen();
+    let (log, _) = open(&s, 1);
+
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit }).unwrap();
+    let read = log.read(spec(0, 1));
+    setrlimit(Resource::Nofile, limit).unwrap();
+
+    assert!(matches!(read, Err(StoreError::Refused { .. })), "{:?}", read.map(|chunk| chunk.bytes));
+    assert!(s.get().damage().is_empty());
+    assert_eq!(bases(&*log, 0), [0]);
 }
 
 #[test]

@@ -124,7 +124,7 @@ impl DataFiles {
         }
 
         let path = self.path(db, id)?;
-        let file = Arc::new(File::open(&path).map_err(|error| corrupt(&path, format!("cannot read: {error}")))?);
+        let file = Arc::new(File::open(&path).map_err(|error| open_failed(&path, &error))?);
         // The neighbours of a batch belong to other logs.
         page_cache::disable_readahead(&file);
 
@@ -162,4 +162,15 @@ fn table_number(path: &str) -> Option<u64> {
 
 fn table_entry(sst: &LiveFile) -> Option<(FileId, u64)> {
     Some(((BucketId::of_name(&sst.column_family_name)?, file_number(sst)?), table_number(&sst.name)?))
+}
+
+/// A lack of descriptors or memory passes, and must not start a repair.
+fn open_failed(path: &Path, error: &std::io::Error) -> StoreError {
+    let what = format!("cannot read: {error}");
+    match error.raw_os_error() {
+        Some(libc::EMFILE | libc::ENFILE | libc::ENOMEM) => {
+            StoreError::Refused { path: path.display().to_string(), what }
+        }
+        _ => corrupt(path, what),
+    }
 }

@@ -22,7 +22,7 @@ use crate::rows::{ExtentRow, FileId, Place, data_key};
 type Extents = BTreeMap<(PlogId, i64), ExtentRow>;
 
 pub(super) enum MergeError {
-    /// This source is damaged.
+    /// This source is damaged, or cannot be opened for now.
     Unreadable(FileId, StoreError),
     Store(StoreError),
 }

@@ -23,6 +23,8 @@ use crate::rows::{self, BucketId, FileId};
 const REMOVE_TURN: Duration = Duration::from_millis(50);
 /// How often to check whether a backup has ended.
 const BACKUP_POLL: Duration = Duration::from_secs(1);
+/// The pause of a merge that has found no free descriptor.
+const OPEN_RETRY: Duration = Duration::from_secs(1);
 
 /// Does one piece of work. Returns when more may be due.
 pub(crate) fn step(core: &Core, urgency: Urgency) -> Result<Option<Duration>, StoreError> {
@@ -57,6 +59,7 @@ pub(crate) fn step(core: &Core, urgency: Urgency) -> Result<Option<Duration>, St
     match merge::merge(core, &engine, catalogue, &plan.sources, plan.step) {
         Ok(()) => {}
         Err(MergeError::Store(error)) => return Err(error),
+        Err(MergeError::Unreadable(_, StoreError::Refused { .. })) => return Ok(Some(OPEN_RETRY)),
         Err(MergeError::Unreadable(file, error)) => {
             // Readers hit the same error. Retrying would block all other work.
             tracing::error!(%error, "failed to merge a damaged data file; it keeps some of its dead bytes until it is repaired");
