@@ -154,7 +154,7 @@ impl Checker {
                     invariants::epochs(then, now)?;
                     self.elections += u64::from(then.leader != now.leader);
                     let was_provisional = was.replica_logs((topic.id, index as i32)).commit_limit().is_some();
-                    match invariants::election((was, is), &topic.name, (then, now), was_provisional) {
+                    match invariants::election((was, is), &topic.name, tp, (then, now), was_provisional) {
                         Ok(Election::Clean) => self.clean_election(was, tp, then, now)?,
                         Ok(Election::Unclean) => {
                             let history = self.histories.entry(tp).or_default();
@@ -186,8 +186,8 @@ impl Checker {
         let history = self.histories.entry(tp).or_default();
         let log = self.replicas.get(&(now.leader, tp)).map_or(&[][..], |shadow| &shadow.recs);
         let loser = history.promises.elected(now.leader, log);
-        // A drained leader hands over to a follower in the change that adds it to the ISR.
-        let is_handover = invariants::is_handover(was, then, now);
+        // A leader may hand over to a follower in the change that adds it to the ISR.
+        let is_handover = invariants::is_handover(was, tp, then, now);
         let is_failover = is_handover || then.isr.contains(&now.leader) || then.replicas != now.replicas;
         if is_failover || history.loss_allowed || self.rolled_back.contains(&tp) {
             return Ok(());

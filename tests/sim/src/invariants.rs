@@ -94,6 +94,7 @@ pub enum Election {
 pub fn election(
     images: (&Image, &Image),
     name: &str,
+    tp: PartitionKey,
     change: (&PartitionImage, &PartitionImage),
     was_provisional: bool,
 ) -> Result<Election, Violation> {
@@ -110,8 +111,8 @@ pub fn election(
     if completed || next == was.leader || next == NO_NODE || holds(&was.isr) || holds(&was.elr) {
         return Ok(Election::Clean);
     }
-    // So may one that a drained leader adds to the ISR. The checker verifies that it has all committed records.
-    if is_handover(images.0, was, is) {
+    // So may one that takes over as its leader adds it to the ISR. The checker verifies that it has all committed records.
+    if is_handover(images.0, tp, was, is) {
         return Ok(Election::Clean);
     }
     // The logs were compared. The checker verifies that the new leader has all committed records.
@@ -127,10 +128,13 @@ pub fn election(
     Err(Violation::new("no unclean election unless it is allowed", format!("{name}: {was:?} → {is:?}")))
 }
 
-/// Whether a drained leader stays in the ISR, and another member leads.
-pub fn is_handover(before: &Image, was: &PartitionImage, is: &PartitionImage) -> bool {
+/// Whether a leader stays in the ISR, and another member leads. The former leader is drained, or must copy that member's
+/// older records before tiering ends.
+pub fn is_handover(before: &Image, tp: PartitionKey, was: &PartitionImage, is: &PartitionImage) -> bool {
     let is_drained = before.drained().contains(&ReplicaLocation { broker: was.leader, dir: None });
-    is_drained && is.isr.contains(&was.leader) && is.isr.contains(&is.leader)
+    let lacks_records = before.tiering().lacks_records_of(tp, was.leader, is.leader);
+
+    (is_drained || lacks_records) && is.isr.contains(&was.leader) && is.isr.contains(&is.leader)
 }
 
 /// Whether the election between these images could have chosen the eligible replica on `node`.
@@ -146,13 +150,15 @@ pub fn takes_part((was, is): (&Image, &Image), tp: PartitionKey, node: NodeId) -
 
 #[cfg(test)]
 mod tests {
-    use millrace_metadata::Record;
     use millrace_metadata::record::Nodes;
+    use millrace_metadata::{Record, TopicId};
 
     use super::*;
 
+    const TP: PartitionKey = (TopicId([1; 16]), 0);
+
     #[test]
-    fn a_new_isr_member_may_lead_at_once_only_beside_a_drained_leader() {
+    fn a_new_isr_member_may_lead_at_once_only_after_a_handover() {
         let dirs = [1, 2].map(|number| DirId([number; 16]));
         let was = PartitionImage { isr: Nodes::from_slice(&[1]), leader: 1, ..PartitionImage::new(&[1, 2], &dirs) };
 
@@ -163,7 +169,7 @@ mod tests {
             let mut image = Image::default();
             image.apply(&Record::Drained { location: ReplicaLocation { broker: 1, dir: None }, drained });
 
-            let outcome = election((&image, &image), "t", (&was, &is), false);
+            let outcome = election((&image, &image), "t", TP, (&was, &is), false);
             assert_eq!(outcome.ok(), is_accepted.then_some(Election::Clean), "ISR {isr:?}");
         }
     }
@@ -192,7 +198,7 @@ mod tests {
             is.dirs[..lost_disks].fill(DirId([9; 16]));
 
             let image = Image::default();
-            let outcome = election((&image, &image), "t", (&was, &is), false);
+            let outcome = election((&image, &image), "t", TP, (&was, &is), false);
             assert_eq!(outcome.ok(), is_accepted.then_some(Election::Unclean), "{lost_disks} lost disks, ELR {elr:?}");
         }
     }
