@@ -150,7 +150,9 @@ pub fn takes_part((was, is): (&Image, &Image), tp: PartitionKey, node: NodeId) -
 
 #[cfg(test)]
 mod tests {
+    use millrace_metadata::local_starts::{LocalStart, LocalStarts};
     use millrace_metadata::record::Nodes;
+    use millrace_metadata::tiering::RemoteHead;
     use millrace_metadata::{Record, TopicId};
 
     use super::*;
@@ -158,7 +160,7 @@ mod tests {
     const TP: PartitionKey = (TopicId([1; 16]), 0);
 
     #[test]
-    fn a_new_isr_member_may_lead_at_once_only_after_a_handover() {
+    fn a_new_isr_member_may_lead_at_once_beside_a_drained_leader() {
         let dirs = [1, 2].map(|number| DirId([number; 16]));
         let was = PartitionImage { isr: Nodes::from_slice(&[1]), leader: 1, ..PartitionImage::new(&[1, 2], &dirs) };
 
@@ -171,6 +173,39 @@ mod tests {
 
             let outcome = election((&image, &image), "t", TP, (&was, &is), false);
             assert_eq!(outcome.ok(), is_accepted.then_some(Election::Clean), "ISR {isr:?}");
+        }
+    }
+
+    #[test]
+    fn a_new_isr_member_may_lead_at_once_if_the_leader_must_copy_its_older_records() {
+        let (topic, index) = TP;
+        let dirs = [1, 2].map(|number| DirId([number; 16]));
+        let was = PartitionImage { isr: Nodes::from_slice(&[1]), leader: 1, ..PartitionImage::new(&[1, 2], &dirs) };
+        let start = |node, offset| LocalStart { node, partition_epoch: 0, offset, retained_offset: offset };
+
+        // The leader's local log starts at 20.
+        for (isr, is_pending, follower_start, is_accepted) in [
+            (&[1, 2][..], true, 10, true),
+            (&[1, 2], true, 20, false),
+            (&[1, 2], true, 30, false),
+            (&[1, 2], false, 10, false),
+            (&[2], true, 10, false),
+        ] {
+            let starts = LocalStarts { replicas: vec![start(1, 20), start(2, follower_start)], final_start: None };
+            let mut image = Image::default();
+            for record in [
+                Record::Topic { name: "t".into(), id: topic },
+                Record::Partition { topic, index, partition: Box::new(was.clone()) },
+                Record::DisableTiering { topic, is_pending },
+                Record::RemoteHead { topic, index, head: Some(Box::new(RemoteHead::empty(1, 0, 0))) },
+                Record::LocalStarts { topic, index, starts: Box::new(starts) },
+            ] {
+                image.apply(&record);
+            }
+
+            let is = PartitionImage { isr: Nodes::from_slice(isr), leader: 2, leader_epoch: 1, ..was.clone() };
+            let outcome = election((&image, &image), "t", TP, (&was, &is), false);
+            assert_eq!(outcome.ok(), is_accepted.then_some(Election::Clean), "{isr:?} {is_pending} {follower_start}");
         }
     }
 
