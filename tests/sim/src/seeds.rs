@@ -181,6 +181,14 @@ fn tiered_seeds_that_turn_tiering_off() {
 }
 
 #[test]
+fn a_restart_beside_a_hanging_transaction_delays_no_erasure() {
+    const SEED: u64 = 5_000_000_039;
+    if let Err(failure) = run_plan(SEED, Plan::of(SEED).with_tiering_turned_off(), None, false) {
+        panic!("{failure}");
+    }
+}
+
+#[test]
 fn seeds_with_operations() {
     let from = number("SIM_FROM").unwrap_or(1);
     let seeds = from..from + number("SIM_SEEDS").unwrap_or(SEEDS).div_ceil(4);

@@ -15,6 +15,7 @@ use super::fixture::{
     value, wait_erased, write,
 };
 use crate::compaction::read_committed;
+use crate::transactions;
 
 #[test]
 fn deleted_records_and_topics_leave_the_bucket() -> Result<()> {
@@ -110,6 +111,48 @@ fn compaction_erases_evicted_values_and_keeps_the_table_across_failovers() -> Re
         wait_erased(&mut cluster, &bucket, &label(number))?;
     }
     assert_eq!(cluster.logged_errors(), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn an_open_transaction_keeps_no_earlier_value_after_a_restart() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &[("remote.storage.enable", "true"), ("segment.ms", "100")])?;
+    let send = |producer: &BaseProducer, key: &str, number| {
+        producer.send(BaseRecord::to(TOPIC).key(key).payload(&value(number))).map_err(|(error, _)| error)?;
+        producer.flush(TIMEOUT)
+    };
+
+    let plain = producer(&cluster)?;
+    send(&plain, "key", 0)?;
+    send(&plain, "key", 1)?;
+    cluster.wait("the upload", TIMEOUT, |_| Ok(files_with(bucket.path(), &label(1)).pop()))?;
+
+    // Uploads stop at the open transaction, so the other's marker stays on the disk.
+    let open = transactions::producer(&cluster, "open", "600000")?;
+    open.begin_transaction()?;
+    send(&open, "open", 2)?;
+    let committed = transactions::producer(&cluster, "committed", "600000")?;
+    committed.begin_transaction()?;
+    send(&committed, "key", 3)?;
+    committed.commit_transaction(TIMEOUT)?;
+
+    // The next transaction can write only after that marker.
+    committed.begin_transaction()?;
+    send(&committed, "later", 4)?;
+
+    // An erasure ingests the journal, so the restart does not replay the marker.
+    cluster.create_topic("erased", 1, 1, &[("file.delete.delay.ms", "0")])?;
+    write(&cluster, "erased", 0..10)?;
+    assert_eq!(cluster.connect(1)?.delete_topic("erased")?, 0);
+    cluster.wait("the journal's erasure", TIMEOUT, |cluster| {
+        Ok(files_with(&cluster.spec(1).data_dir(), &label(9)).is_empty().then_some(()))
+    })?;
+    cluster.restart(1)?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "cleanup.policy=compact"])?;
+    wait_erased(&mut cluster, &bucket, &label(0))?;
+    assert_eq!(read_committed(&cluster, TOPIC, 0)?, [("key".to_owned(), Some(value(1)))]);
     Ok(())
 }
 

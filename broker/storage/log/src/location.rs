@@ -1,5 +1,6 @@
 //! Where a log is stored.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -19,6 +20,8 @@ pub struct LogLocation {
     pub(crate) last_pass: Mutex<LastPass>,
     /// Allocated only for a log with `max.compaction.lag.ms`.
     pub(crate) dirty_scan: Mutex<Option<Box<DirtyScan>>>,
+    /// Allocated only while a marker from before a restart is not replicated.
+    pub(crate) transaction_scan: Mutex<Option<Box<TransactionScan>>>,
 }
 
 /// Names the batches of a log. A move, a replacement and a truncation each change it; an append does not.
@@ -36,6 +39,16 @@ pub(crate) struct DirtyScan {
     pub from: i64,
     pub end: i64,
     pub oldest_ms: i64,
+}
+
+/// The transactions that have batches between two offsets, and no marker there.
+#[derive(Debug, Clone)]
+pub(crate) struct TransactionScan {
+    pub version: LogVersion,
+    pub from: i64,
+    pub end: i64,
+    /// The first offset of each, by producer id.
+    pub open: BTreeMap<i64, i64>,
 }
 
 /// The cleaner's last pass since the log was opened.
@@ -60,6 +73,7 @@ impl LogLocation {
             truncations: AtomicU64::new(0),
             last_pass: Mutex::default(),
             dirty_scan: Mutex::default(),
+            transaction_scan: Mutex::default(),
         }
     }
 

@@ -177,7 +177,7 @@ fn look_back(plog: &dyn Plog, to: i64) -> Result<i64, StoreError> {
 }
 
 /// Visits the batches of `[from, to)`.
-fn for_each_batch(
+pub(crate) fn for_each_batch(
     plog: &dyn Plog,
     from: i64,
     to: i64,

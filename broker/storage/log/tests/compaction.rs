@@ -510,6 +510,8 @@ fn a_marker_above_the_high_watermark_removes_no_earlier_value_after_a_restart() 
     assert_eq!(replica.log.last_stable_offset(2), Some(2));
     let plan =
         |high_watermark| replica.log.plan_cleaning(CleaningBounds::unreplicated(high_watermark), u64::MAX, 0).unwrap();
+    replica.log.clean_pass(plan(2).unwrap(), 1 << 20, 0, &mut |_| true).unwrap();
+    assert_eq!((replica.log.clean_end().unwrap(), replica.committed().len()), (1, 2));
     assert!(plan(2).is_none());
     assert!(plan(3).is_some());
 
@@ -517,6 +519,46 @@ fn a_marker_above_the_high_watermark_removes_no_earlier_value_after_a_restart() 
     replica.log.truncate(2).unwrap();
     replica.append(Marker { committed: false, ..marker }.encode(0), Origin::Coordinator);
     assert_eq!(replica.offsets_after_cleaning(0), [0]);
+}
+
+#[test]
+fn a_marker_above_the_high_watermark_delays_only_its_own_transaction_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    let mut history = Vec::new();
+
+    // Every record has the same key. A negative id commits that producer's transaction, and producer 4 never does.
+    for id in [0, 0, 2, -2, 0, 2, 0, 3, -3, 4, -2, 0] {
+        let marker = Marker { producer_id: -id, producer_epoch: 0, coordinator_epoch: 0, committed: true };
+        history.push(match id {
+            ..0 => replica.append(marker.encode(0), Origin::Coordinator),
+            _ => replica.append(next_batch(&history, &[(1, false)], Compression::None, id), Origin::Client),
+        });
+    }
+    replica.log.location().plog.flush(12).unwrap();
+    replica.store.close().unwrap();
+    drop(replica);
+
+    let replica = Replica::open(&dir, config());
+    let plan =
+        |high_watermark| replica.log.plan_cleaning(CleaningBounds::unreplicated(high_watermark), u64::MAX, 0).unwrap();
+
+    // The high watermark of a follower can fall.
+    assert!(plan(9).is_some());
+    for (high_watermark, clean_end, offsets) in [
+        (3, 2, &[1, 2, 4, 5, 6, 7][..]),
+        (4, 4, &[2, 4, 5, 6, 7]),
+        (9, 5, &[4, 5, 6, 7]),
+        (10, 5, &[4, 5, 6, 7]),
+        (11, 9, &[7]),
+    ] {
+        if let Some(plan) = plan(high_watermark) {
+            replica.log.clean_pass(plan, 1 << 20, 0, &mut |_| true).unwrap();
+        }
+
+        let found = Vec::from_iter(replica.committed().iter().map(|record| record.offset));
+        assert_eq!((replica.log.clean_end().unwrap(), &found[..]), (clean_end, offsets), "at {high_watermark}");
+    }
 }
 
 #[test]

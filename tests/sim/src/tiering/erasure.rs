@@ -35,15 +35,13 @@ fn has_value((_, rec): &(i64, &Rec)) -> bool {
     rec.commits.is_none() && !rec.is_tombstone && !rec.is_absent()
 }
 
-/// The records that the bucket's compaction must remove. A marker behind a hanging transaction is never uploaded, and a
-/// leader that has loaded such a marker from its disk does not clean. The deadline then does not start.
+/// The records that the bucket's compaction must remove. It cannot use a marker that lies behind a hanging transaction,
+/// because uploads stop there, and a restore would abort the marker's transaction.
 fn overwritten(log: &[Rec]) -> Vec<(i64, u64, i64)> {
-    let stable: Vec<bool> = decisions(log).into_iter().map_while(|decision| decision).collect();
-    if log[stable.len()..].iter().any(|rec| rec.commits.is_some()) {
-        return Vec::new();
-    }
+    let stable = |log: &[Rec]| decisions(log).into_iter().map_while(|decision| decision);
+    let uploaded = &log[..stable(log).count()];
+    let decided = || (0..).zip(uploaded).zip(stable(uploaded));
 
-    let decided = || (0..).zip(log).zip(stable.iter().copied());
     let committed = decided().filter(|(_, is_committed)| *is_committed);
     let latest: BTreeMap<u64, i64> = committed.map(|((offset, rec), _)| (rec.key, offset)).collect();
     let is_overwritten = |(offset, rec): &(i64, &Rec)| latest.get(&rec.key).is_some_and(|last| last > offset);
@@ -137,8 +135,7 @@ mod tests {
         let commit = |id| Rec { commits: Some(true), key: 0, ..of(id) };
         let offsets = |log: &[Rec]| Vec::from_iter(overwritten(log).iter().map(|(offset, ..)| *offset));
 
-        assert_eq!(offsets(&[plain, plain, of(1), of(2), commit(1)]), [0; 0]);
-        assert_eq!(offsets(&[plain, plain, of(1), plain]), [0]);
+        assert_eq!(offsets(&[plain, plain, of(1), of(2), commit(1)]), [0]);
         assert_eq!(offsets(&[plain, plain, of(1), commit(1), of(2)]), [0, 1]);
         assert_eq!(offsets(&[plain, plain, of(1), of(2), commit(1), commit(2)]), [0, 1, 2]);
     }

@@ -7,6 +7,7 @@ mod key_map;
 mod plan;
 mod remote;
 mod sorter;
+mod stable;
 mod survivors;
 
 use std::collections::HashMap;

@@ -143,14 +143,8 @@ impl PartitionLog {
             return Ok(None);
         }
 
-        // A truncation can reopen a transaction whose marker is not replicated. If that is then aborted, the values that
-        // it replaced must still exist.
-        self.load()?;
-        if self.try_state(|state, _| state.transactions.may_be_stable_early(high_watermark)) != Some(false) {
-            return Ok(None);
-        }
-
-        let stable = self.last_stable_offset(high_watermark.min(bounds.durable_end)).unwrap_or(bounds.log_start);
+        let replicated = high_watermark.min(bounds.durable_end);
+        let Some(stable) = self.stable_end(log, checkpoint.clean_end, replicated)? else { return Ok(None) };
         let mut until = cleanable_end.min(stable);
         if config.min_compaction_lag_ms > 0 {
             let newest_ms = now_ms.saturating_sub(config.min_compaction_lag_ms);
