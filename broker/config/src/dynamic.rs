@@ -2,6 +2,7 @@
 //! metadata image.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, ArcSwapOption};
@@ -76,7 +77,8 @@ pub struct LiveConfig {
     changes: watch::Sender<Arc<BrokerConfig>>,
     /// The conflict that keeps the current dynamic values from taking effect.
     clash: ArcSwapOption<String>,
-    tls_in_use: ArcSwap<TlsInUse>,
+    /// Only whole values are stored. The wrapper keeps this public type unwind safe.
+    tls_in_use: AssertUnwindSafe<ArcSwap<TlsInUse>>,
 }
 
 impl LiveConfig {
@@ -91,7 +93,7 @@ impl LiveConfig {
             current: ArcSwap::new(config.clone()),
             changes: watch::Sender::new(config),
             clash: ArcSwapOption::empty(),
-            tls_in_use: ArcSwap::default(),
+            tls_in_use: AssertUnwindSafe::default(),
         })
     }
 
@@ -106,7 +108,7 @@ impl LiveConfig {
             current: ArcSwap::new(self.current()),
             changes: watch::Sender::new(self.current()),
             clash: ArcSwapOption::new(self.conflict()),
-            tls_in_use: ArcSwap::new(self.tls_in_use.load_full()),
+            tls_in_use: AssertUnwindSafe(ArcSwap::new(self.tls_in_use.load_full())),
         }
     }
 
