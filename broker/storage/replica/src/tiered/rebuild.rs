@@ -172,6 +172,11 @@ impl ReplicaManager {
     pub fn follow_from(&self, rebuild: &Rebuild, state: RemoteState) -> Result<(), FollowError> {
         let Rebuild { partition, leader_epoch, head, .. } = rebuild;
 
+        // A later copy would use the seed of an earlier leader epoch, and skip local records.
+        if partition.leader_epoch() != *leader_epoch {
+            return Err(FollowError::Stale);
+        }
+
         if partition.log_end_offset() < head.end {
             let log = rebuild.begin(0)?;
             log.start_at(head.end, state)?;
