@@ -12,6 +12,8 @@ use tokio::sync::Notify;
 
 /// The start of a follower's next copy of a log.
 pub(crate) struct Seed {
+    /// It is void in any other epoch, because the bucket may have lost the records that it skips.
+    pub leader_epoch: i32,
     pub offset: i64,
     pub state: RemoteState,
 }

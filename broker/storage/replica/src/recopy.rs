@@ -37,6 +37,7 @@ impl Recopy {
         let copy = Recopy { partition: partition.clone(), replacement, observer, start, common_end };
 
         let seed = partition.shared().pending.seeds.lock().remove(&partition.key());
+        let seed = seed.filter(|seed| seed.leader_epoch == partition.leader_epoch());
         let head = partition.log().remote_head();
         if let Some(seed) = seed.filter(|seed| seed.offset > start && head.is_some_and(|head| seed.offset <= head.end))
         {

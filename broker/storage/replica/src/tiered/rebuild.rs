@@ -172,7 +172,7 @@ impl ReplicaManager {
     pub fn follow_from(&self, rebuild: &Rebuild, state: RemoteState) -> Result<(), FollowError> {
         let Rebuild { partition, leader_epoch, head, .. } = rebuild;
 
-        // A later copy would use the seed of an earlier leader epoch, and skip local records.
+        // The bucket can take longer than an election.
         if partition.leader_epoch() != *leader_epoch {
             return Err(FollowError::Stale);
         }
@@ -185,7 +185,8 @@ impl ReplicaManager {
             tracing::debug!(topic = %partition.topic(), partition = partition.index(), offset = head.end, "the follower continues after the uploaded records");
         } else {
             // The log has records that the bucket lacks, so it must stay until a copy has them too.
-            self.shared().pending.seeds.lock().insert(partition.key(), Seed { offset: head.end, state });
+            let seed = Seed { leader_epoch: *leader_epoch, offset: head.end, state };
+            self.shared().pending.seeds.lock().insert(partition.key(), seed);
         }
 
         self.end_rebuild(partition, *leader_epoch);
