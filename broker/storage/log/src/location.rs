@@ -1,6 +1,5 @@
 //! Where a log is stored.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -9,6 +8,7 @@ use millrace_store::{Plog, PlogId};
 use parking_lot::Mutex;
 
 use crate::dir::LogDir;
+use crate::producer::Producers;
 
 /// A log's directory and storage. Changes when the log moves to another directory.
 pub struct LogLocation {
@@ -41,14 +41,13 @@ pub(crate) struct DirtyScan {
     pub oldest_ms: i64,
 }
 
-/// The transactions that have batches between two offsets, and no marker there.
+/// The producers of the transactional batches between two offsets.
 #[derive(Debug, Clone)]
 pub(crate) struct TransactionScan {
     pub version: LogVersion,
     pub from: i64,
     pub end: i64,
-    /// The first offset of each, by producer id.
-    pub open: BTreeMap<i64, i64>,
+    pub producers: Producers,
 }
 
 /// The cleaner's last pass since the log was opened.

@@ -562,6 +562,30 @@ fn a_marker_above_the_high_watermark_delays_only_its_own_transaction_after_a_res
 }
 
 #[test]
+fn an_abort_marker_above_the_high_watermark_keeps_its_records_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    let marker = Marker { producer_id: 2, producer_epoch: 0, coordinator_epoch: 0, committed: false };
+    for id in [0, 0, 2] {
+        replica.append(next_batch(&[], &[(1, false)], Compression::None, id), Origin::Client);
+    }
+    replica.append(marker.encode(0), Origin::Coordinator);
+    replica.log.location().plog.flush(4).unwrap();
+    replica.store.close().unwrap();
+    drop(replica);
+
+    let replica = Replica::open(&dir, config());
+    let plan = replica.log.plan_cleaning(CleaningBounds::unreplicated(3), u64::MAX, 0).unwrap();
+    replica.log.clean_pass(plan.unwrap(), 1 << 20, 0, &mut |_| true).unwrap();
+    assert_eq!(replica.log.clean_end().unwrap(), 2);
+
+    // The transaction is open again, and may be committed.
+    replica.log.truncate(3).unwrap();
+    replica.append(Marker { committed: true, ..marker }.encode(0), Origin::Coordinator);
+    assert_eq!(replica.offsets_after_cleaning(0), [2]);
+}
+
+#[test]
 fn the_last_record_stays_before_any_number_of_aborted_transactions() {
     for transactions in [1, 700] {
         let dir = tempfile::tempdir().unwrap();

@@ -1,12 +1,11 @@
 //! Up to where transactions allow cleaning. A truncation can reopen a transaction whose marker is not replicated. If that
 //! is then aborted, the values that it replaced must still exist.
 
-use std::collections::BTreeMap;
-
 use millrace_store::StoreError;
 
 use crate::location::{LogVersion, TransactionScan};
 use crate::partition_log::PartitionLog;
+use crate::producer::Producers;
 use crate::state::for_each_batch;
 
 impl PartitionLog {
@@ -31,18 +30,16 @@ impl PartitionLog {
 
         // A restart has forgotten where those transactions begin. An open transaction or an outage of the bucket can keep
         // the high watermark below their markers for long, so each call reads only the new batches.
-        let scan =
-            stored.get_or_insert_with(|| Box::new(TransactionScan { version, from, end: from, open: BTreeMap::new() }));
+        let empty = || Box::new(TransactionScan { version, from, end: from, producers: Producers::default() });
+        let scan = stored.get_or_insert_with(empty);
         for_each_batch(&*location.plog, scan.end, high_watermark, &mut |batch| {
-            if batch.is_control() {
-                scan.open.remove(&batch.producer_id());
-            } else if batch.is_transactional() && batch.count() > 0 {
-                scan.open.entry(batch.producer_id()).or_insert(batch.base_offset());
+            if batch.is_transactional() {
+                scan.producers.apply(batch);
             }
             scan.end = batch.last_offset() + 1;
             Ok(())
         })?;
 
-        Ok(Some(scan.open.values().copied().fold(stable, i64::min)))
+        Ok(Some(scan.producers.first_open_txn().map_or(stable, |open| open.min(stable))))
     }
 }
