@@ -182,10 +182,11 @@ fn tiered_seeds_that_turn_tiering_off() {
 }
 
 #[test]
-fn a_restart_beside_a_hanging_transaction_delays_no_erasure() {
-    const SEED: u64 = 5_000_000_039;
-    if let Err(failure) = run_plan(SEED, Plan::of(SEED).with_tiering_turned_off(), None, false) {
-        panic!("{failure}");
+fn regression_seeds_that_turn_tiering_off() {
+    for seed in [5_000_000_039, 5_000_000_359] {
+        if let Err(failure) = run_plan(seed, Plan::of(seed).with_tiering_turned_off(), None, false) {
+            panic!("{failure}");
+        }
     }
 }
 

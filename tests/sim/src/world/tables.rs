@@ -6,7 +6,9 @@ use millrace_metadata::NodeId;
 use millrace_records::BatchView;
 use millrace_replica::Partition;
 use millrace_store::ReadSpec;
+use millrace_tiering::load_state;
 
+use crate::bucket::store::finish;
 use crate::invariants::Violation;
 use crate::payload::records;
 use crate::plan::{COMPACTED, is_compacted, original};
@@ -58,10 +60,18 @@ impl World {
                     return Err(Violation::new("replicas agree on the log start", text).on(id, &replica));
                 }
                 compare(&expected, &found, led.topic()).map_err(|violation| violation.on(id, &replica))?;
-                check_expiry(&replica, &found).map_err(|violation| violation.on(id, &replica))?;
+                let stopped_at = self.open_in_bucket(&replica);
+                check_expiry(&replica, &found, stopped_at).map_err(|violation| violation.on(id, &replica))?;
             }
         }
         Ok(())
+    }
+
+    /// The first offset of a transaction whose marker the bucket lacks, and never gets because uploads are off.
+    fn open_in_bucket(&self, replica: &Partition) -> Option<i64> {
+        let head = replica.log().remote_head().filter(|_| replica.log().config().remote.is_copy_disabled)?;
+        let objects = self.uploads.as_ref()?.bucket.objects();
+        finish(load_state(&objects, head.root)).ok()?.producers.first_open_txn()
     }
 
     pub fn read_replica(&self, id: NodeId, replica: &Partition) -> Result<Received, Violation> {
@@ -142,8 +152,8 @@ pub fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(),
     Err(Violation::new(SAME_TABLE, text))
 }
 
-/// The cleaner may keep the end of the log, and stops at an open transaction.
-fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violation> {
+/// The cleaner may keep the end of the log, and stops at an open transaction. The bucket's stops at `stopped_at`.
+fn check_expiry(replica: &Partition, received: &Received, stopped_at: Option<i64>) -> Result<(), Violation> {
     if original(replica.topic()) != COMPACTED || received.end < replica.log_end_offset() {
         return Ok(());
     }
@@ -158,6 +168,7 @@ fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violatio
     let head = replica.log().remote_head().filter(|_| replica.log().config().remote.is_copy_disabled);
     let last_uploaded = |end| received.records.range(..end).next_back().map_or(end, |(offset, _)| *offset);
     let tail = head.map_or(tail, |head| tail.min(last_uploaded(head.end)));
+    let tail = stopped_at.map_or(tail, |offset| tail.min(offset));
 
     match received.records.range(..tail).find(|(_, rec)| rec.is_tombstone) {
         Some((offset, _)) => Err(Violation::new(EXPIRES, format!("offset {offset} of {} remains", received.end))),
