@@ -11,7 +11,7 @@ import urllib.request
 from contextlib import contextmanager
 from pathlib import Path
 
-from test_firehose_crash import create_erratic, kills_under_load
+from test_firehose_crash import create_erratic, kills_under_load, owner
 from test_firehose_keys import KEYS, QUERY
 from test_firehose_support import (
     AT_ONCE,
@@ -53,7 +53,7 @@ def seaweedfs_gets_each_record_once():
     assert gzip.decompress(body) == b"ab"
     create("names-2", BucketARN="arn:aws:s3:::names", **QUERY, **partitioned("/logs/!{partitionKeyFromQuery:k}/"))
     put("names-2", [{"k": key} for key in KEYS])
-    settle("names-2", len(KEYS))
+    settle("names-2", len(KEYS), node=owner("names-2"))
     assert sorted(json.loads(body)["k"] for key, body in read("names").items() if "logs/" in key) == sorted(KEYS)
     create_erratic("erratic")
     kills_under_load("erratic", lambda: read("erratic"))

@@ -96,13 +96,12 @@ def stat(series, name, node=1):
         return None
 
 
-def settle(name, delivered, failed=0):
+def settle(name, delivered, failed=0, node=1):
     """Waits until so many records are delivered and failed in total, and the progress is stored."""
 
     def counts():
-        return [
-            stat(series, name) or 0 for series in ("delivered_records_total", "failed_records_total", "lag_records")
-        ]
+        counted = ("delivered_records_total", "failed_records_total", "lag_records")
+        return [stat(series, name, node) or 0 for series in counted]
 
     wait_for(f"the records of {name}", lambda: sum((now := counts())[:2]) >= delivered + failed and not now[2])
     assert counts() == [delivered, failed, 0], (counts(), last_error(name))
