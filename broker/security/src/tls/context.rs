@@ -94,7 +94,7 @@ impl TlsContext {
         let identity = keystore::identity(settings)?;
         let info = describe(&identity)?;
         let key = keystore::certified(identity, &cipher_suites::default_provider())?;
-        Self::build(settings, Arc::new(key), info)
+        Self::build(settings, Arc::new(key), info, configured_trust(settings)?)
     }
 
     /// Like [`TlsContext::load`], with this context's certificate and key in place of the keystore.
@@ -102,15 +102,25 @@ impl TlsContext {
     /// # Errors
     /// Names the setting, the file and the remedy.
     pub fn with_settings(&self, settings: &TlsSettings) -> Result<Self, TlsError> {
-        Self::build(settings, self.key.clone(), self.certificate.clone())
+        Self::build(settings, self.key.clone(), self.certificate.clone(), configured_trust(settings)?)
     }
 
-    fn build(settings: &TlsSettings, key: Arc<CertifiedKey>, info: CertificateInfo) -> Result<Self, TlsError> {
+    /// Like [`TlsContext::with_settings`] for an empty truststore file, which trusts no peer. `None` for any other.
+    pub fn with_empty_truststore(&self, settings: &TlsSettings) -> Option<Self> {
+        let build = || Self::build(settings, self.key.clone(), self.certificate.clone(), Some(Vec::new()));
+        keystore::is_truststore_empty(settings).then(build)?.ok()
+    }
+
+    fn build(
+        settings: &TlsSettings,
+        key: Arc<CertifiedKey>,
+        info: CertificateInfo,
+        trusted: Option<Vec<CertificateDer<'static>>>,
+    ) -> Result<Self, TlsError> {
         let rules = PrincipalRules::parse(&settings.principal_rules)?;
         let versions = cipher_suites::versions(&settings.protocols)?;
         let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
-        let trusted = keystore::trusted(settings)?;
-        let trust = (!trusted.is_empty()).then(|| Trust::new(trusted, provider.signature_verification_algorithms));
+        let trust = trusted.map(|trusted| Trust::new(trusted, provider.signature_verification_algorithms));
         let trust = trust.transpose().map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?;
         let has_usable_suite = provider.cipher_suites.iter().any(|suite| {
             versions.contains(&suite.version()) && suite.usable_for_signature_algorithm(key.key.algorithm())
@@ -296,6 +306,11 @@ pub fn check_validity(certificate: &CertificateDer<'_>) -> Result<(), PrincipalE
 fn parse_peer<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, PrincipalError> {
     let parsed = X509Certificate::from_der(certificate).map(|(_, parsed)| parsed);
     parsed.map_err(|_| PrincipalError::NoMatchingRule("an unparsable certificate".to_owned()))
+}
+
+/// `None` without a truststore.
+fn configured_trust(settings: &TlsSettings) -> Result<Option<Vec<CertificateDer<'static>>>, TlsError> {
+    keystore::trusted(settings).map(keystore::non_empty)
 }
 
 fn describe(identity: &Identity) -> Result<CertificateInfo, TlsError> {

@@ -100,34 +100,45 @@ pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, T
             non_empty(certificates(&found)).ok_or_else(|| TlsError::new(INLINE, "holds no certificate in PEM format"))
         }
         (None, Some(path)) => {
-            let invalid = |reason: String| TlsError::file(TRUSTSTORE, path, reason);
-            let content = read(TRUSTSTORE, path)?;
-            let found = match text(&content.bytes) {
-                Some(text) => certificates(&pem::sections(&text).map_err(invalid)?),
-                None if jks::is_java_store(&content.bytes) => {
-                    let password = settings.truststore.password.as_ref().map(Secret::expose);
-                    let store = jks::read(&content.bytes, password, "ssl.truststore.password").map_err(invalid)?;
-                    // Java also trusts the first certificate of each key.
-                    let own = store.keys.iter().filter_map(|(_, chain)| chain.first());
-                    store.trusted.iter().chain(own).map(|der| owned_certificate(der)).collect()
-                }
-                None => {
-                    let read = |password: &str| Pkcs12Archive::from_pkcs12(&content.bytes, password);
-                    let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(invalid)?;
-                    // The CAs in a key's chain are not trusted. OpenSSL marks no certificate of an archive without keys.
-                    let is_trusted =
-                        |bag: &&CertificateBag| bag.trusted || bag.local_key_id.is_some() || archive.keys.is_empty();
-                    archive.certs.iter().filter(is_trusted).map(|bag| owned_certificate(bag.cert.as_der())).collect()
-                }
-            };
-
-            non_empty(found).ok_or_else(|| invalid("holds no certificate".to_owned()))
+            let found = trusted_in_file(settings, path)?;
+            non_empty(found).ok_or_else(|| TlsError::file(TRUSTSTORE, path, "holds no certificate"))
         }
         (None, None) => Ok(Vec::new()),
     }
 }
 
-fn non_empty<T>(list: Vec<T>) -> Option<Vec<T>> {
+/// Whether the truststore is a readable file without a certificate.
+pub fn is_truststore_empty(settings: &TlsSettings) -> bool {
+    let path = settings.truststore.location.as_ref().filter(|_| settings.trusted.is_none());
+    path.is_some_and(|path| trusted_in_file(settings, path).is_ok_and(|found| found.is_empty()))
+}
+
+fn trusted_in_file(settings: &TlsSettings, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let invalid = |reason: String| TlsError::file(TRUSTSTORE, path, reason);
+    let content = read(TRUSTSTORE, path)?;
+    let found = match text(&content.bytes) {
+        Some(text) => certificates(&pem::sections(&text).map_err(invalid)?),
+        None if is_blank(&content.bytes) => Vec::new(),
+        None if jks::is_java_store(&content.bytes) => {
+            let password = settings.truststore.password.as_ref().map(Secret::expose);
+            let store = jks::read(&content.bytes, password, "ssl.truststore.password").map_err(invalid)?;
+            // Java also trusts the first certificate of each key.
+            let own = store.keys.iter().filter_map(|(_, chain)| chain.first());
+            store.trusted.iter().chain(own).map(|der| owned_certificate(der)).collect()
+        }
+        None => {
+            let read = |password: &str| Pkcs12Archive::from_pkcs12(&content.bytes, password);
+            let archive = open(&settings.truststore, "ssl.truststore.password", read).map_err(invalid)?;
+            // The CAs in a key's chain are not trusted. OpenSSL marks no certificate of an archive without keys.
+            let is_trusted =
+                |bag: &&CertificateBag| bag.trusted || bag.local_key_id.is_some() || archive.keys.is_empty();
+            archive.certs.iter().filter(is_trusted).map(|bag| owned_certificate(bag.cert.as_der())).collect()
+        }
+    };
+    Ok(found)
+}
+
+pub fn non_empty<T>(list: Vec<T>) -> Option<Vec<T>> {
     (!list.is_empty()).then_some(list)
 }
 
@@ -150,6 +161,11 @@ fn read(setting: &'static str, path: &Path) -> Result<StoreContent, TlsError> {
 /// `None` unless the file is PEM.
 fn text(bytes: &[u8]) -> Option<String> {
     Some(millrace_metadata::text::decode(bytes)).filter(|text| text.contains("-----BEGIN "))
+}
+
+/// What remains of a PEM file without its sections.
+fn is_blank(bytes: &[u8]) -> bool {
+    millrace_metadata::text::decode(bytes).lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'))
 }
 
 /// Opens a PKCS#12 file with the store's password.

@@ -7,7 +7,7 @@ mod reload;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
 use millrace_security::tls::{TlsContext, TlsError, TlsSettings};
@@ -19,6 +19,9 @@ pub use reload::{apply, watch};
 
 #[doc(hidden)]
 pub use crate::compat::in_tls::*;
+
+/// A truststore is also empty while a program rewrites it, so it applies only after this long.
+const EMPTY_TRUSTSTORE_DELAY: Duration = Duration::from_secs(5);
 
 /// The certificate and trust store of one listener. A reload does not affect existing connections.
 #[derive(Debug)]
@@ -33,7 +36,7 @@ pub struct ListenerTls {
 struct Loaded {
     settings: TlsSettings,
     fingerprint: Fingerprint,
-    /// When a certificate becomes valid that was refused before that time.
+    /// When a refused certificate becomes valid, or an empty truststore applies.
     retry_at: Option<SystemTime>,
 }
 
@@ -77,7 +80,8 @@ impl ListenerTls {
         let fingerprint = Fingerprint::of(settings);
         let now = SystemTime::now();
         let is_retry_due = loaded.retry_at.is_some_and(|at| at <= now);
-        if loaded.settings == *settings && loaded.fingerprint == fingerprint && !is_retry_due {
+        let is_unchanged = loaded.settings == *settings && loaded.fingerprint == fingerprint;
+        if is_unchanged && !is_retry_due {
             return Ok(false);
         }
 
@@ -86,6 +90,16 @@ impl ListenerTls {
         let valid_from = new.as_ref().ok().map(TlsContext::valid_from);
         let Err(error) = new.and_then(|new| self.store_if_allowed(new, settings)) else { return Ok(true) };
         loaded.retry_at = valid_from.filter(|at| *at > now);
+
+        // The only CA may have been removed because it is compromised.
+        if let Some(closed) = self.context().with_empty_truststore(settings) {
+            if is_unchanged {
+                tracing::warn!(listener = self.listener, %error, "applied an empty truststore, which rejects every certificate");
+                self.context.store(Arc::new(closed));
+                return Ok(true);
+            }
+            loaded.retry_at = Some(now + EMPTY_TRUSTSTORE_DELAY);
+        }
 
         // A refused certificate must not keep a removed CA trusted, or `ssl.client.auth` off. If this fails too,
         // the first error says more.
