@@ -92,7 +92,7 @@ fn a_trust_store_without_its_only_ca_admits_nobody() -> Result<()> {
     let broker = Broker::start(&spec)?;
     assert_eq!(admitted(), [true; 3]);
 
-    fs::write(dir.join("PEM"), "# The only CA\r\n\r\n")?;
+    tool(&dir, "sed -i s/^/#/ PEM")?;
     for format in ["JKS", "PKCS12"] {
         tool(&dir, &format!("keytool -delete -alias ca -keystore {format} -storepass {PASSWORD}"))?;
     }

@@ -117,8 +117,8 @@ fn trusted_in_file(settings: &TlsSettings, path: &Path) -> Result<Vec<Certificat
     let invalid = |reason: String| TlsError::file(TRUSTSTORE, path, reason);
     let content = read(TRUSTSTORE, path)?;
     let found = match text(&content.bytes) {
-        Some(text) => certificates(&pem::sections(&text).map_err(invalid)?),
-        None if is_blank(&content.bytes) => Vec::new(),
+        Some(text) => certificates(&pem::sections(&without_comments(&text)).map_err(invalid)?),
+        None if is_plain_text(&content.bytes) => Vec::new(),
         None if jks::is_java_store(&content.bytes) => {
             let password = settings.truststore.password.as_ref().map(Secret::expose);
             let store = jks::read(&content.bytes, password, "ssl.truststore.password").map_err(invalid)?;
@@ -164,8 +164,12 @@ fn text(bytes: &[u8]) -> Option<String> {
 }
 
 /// What remains of a PEM file without its sections.
-fn is_blank(bytes: &[u8]) -> bool {
-    millrace_metadata::text::decode(bytes).lines().map(str::trim).all(|line| line.is_empty() || line.starts_with('#'))
+fn is_plain_text(bytes: &[u8]) -> bool {
+    millrace_metadata::text::decode(bytes).chars().all(|c| !c.is_control() || c.is_whitespace())
+}
+
+fn without_comments(text: &str) -> String {
+    text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with('#')).collect()
 }
 
 /// Opens a PKCS#12 file with the store's password.

@@ -106,6 +106,31 @@ fn clients_need_no_certificate() {
 }
 
 #[test]
+fn a_truststore_has_only_the_certificates_that_an_edit_has_left() {
+    let fixture = fixture();
+    let ca = &fixture.ca;
+    let commented = |prefix: &str| String::from_iter(ca.lines().map(|line| format!("{prefix}{line}\r\n")));
+
+    // `None` is a malformed file.
+    for (content, expected) in [
+        (Vec::new(), Some(0)),
+        (commented("# ").into(), Some(0)),
+        ((commented(" #") + ca).into(), Some(1)),
+        ("Bag Attributes\n\tfriendlyName: Müller\nsubject=CN = test CA\n".into(), Some(0)),
+        (ca[..ca.len() / 2].into(), None),
+        (fixture.p12("")[..100].into(), None),
+        (vec![0; 100], None),
+    ] {
+        let path = fixture.file("ca.pem", 0o600, &content);
+        let settings = TlsSettings::read(&|key| (key == "ssl.truststore.location").then(|| path.clone()));
+        let count = keystore::trusted(&settings).ok().map(|found| found.len());
+
+        let found = keystore::is_truststore_empty(&settings).then_some(0).or(count);
+        assert_eq!(found, expected, "{}", String::from_utf8_lossy(&content));
+    }
+}
+
+#[test]
 fn errors_name_setting_file_and_remedy() {
     let fixture = fixture();
     let pem = fixture.file("broker.pem", 0o600, fixture.pem());

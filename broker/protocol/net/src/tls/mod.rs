@@ -94,7 +94,10 @@ impl ListenerTls {
         // The only CA may have been removed because it is compromised.
         if let Some(closed) = self.context().with_empty_truststore(settings) {
             if is_unchanged {
-                tracing::warn!(listener = self.listener, %error, "applied an empty truststore, which rejects every certificate");
+                tracing::warn!(
+                    listener = self.listener,
+                    "applied an empty truststore, which rejects every certificate"
+                );
                 self.context.store(Arc::new(closed));
                 return Ok(true);
             }
