@@ -53,6 +53,12 @@ fn data_files(s: &OnDisk) -> impl Iterator<Item = PathBuf> {
     files.filter(|path| path.extension().is_some_and(|extension| extension == "sst"))
 }
 
+fn evict(s: &OnDisk) {
+    for path in data_files(s) {
+        rustix::fs::fadvise(File::open(path).unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    }
+}
+
 #[test]
 fn the_steps_have_the_batches_of_a_whole_read_whether_or_not_they_stay_cached() {
     for size in [1_000, 20_000, 300_000, 1_100_000] {
@@ -64,11 +70,25 @@ fn the_steps_have_the_batches_of_a_whole_read_whether_or_not_they_stay_cached() 
         assert!((expected.len() * size_of::<BatchMeta>()..READ.max_bytes / 8).contains(&memory), "{memory}");
         assert!(read_all(&selected).unwrap() == expected, "{size} bytes each");
 
-        for path in data_files(&s) {
-            rustix::fs::fadvise(File::open(path).unwrap(), 0, None, rustix::fs::Advice::DontNeed).unwrap();
-        }
-        assert!(steps(&*logs[0]).is_none(), "a cold read takes steps");
+        evict(&s);
         assert!(read_all(&selected).unwrap() == expected, "{size} bytes each, from the disk");
+    }
+}
+
+/// The probe starts to read its page. A virtual disk sometimes completes that before the system call returns, and then the
+/// page is cached.
+#[test]
+fn cold_reads_take_no_steps_unless_the_disk_responds_at_once() {
+    for size in [1_000, 20_000, 300_000, 1_100_000] {
+        let (s, logs) = store(size);
+        assert!(steps(&*logs[0]).is_some());
+
+        let mut declined = 0;
+        for _ in 0..32 {
+            evict(&s);
+            declined += usize::from(logs[0].read_or_defer(READ).is_none());
+        }
+        assert!(declined > 0, "every cold read takes steps, with {size} bytes each");
     }
 }
 
