@@ -38,7 +38,7 @@ const PROBLEMS: [(&str, &str); 9] = [
     ("send_errors_total", "Requests that failed wholly or partly, and were retried"),
     ("disappeared_files_total", "Followed files that are gone without a rotated form"),
     ("dropped_nul_bytes_total", "NUL bytes that were dropped as a hole in a file"),
-    ("unrecognized_files_total", "Files that are not sent, but may be rotated copies of followed files"),
+    ("unrecognized_files_total", "Files that are not sent, but may have earlier lines of followed files"),
 ];
 
 pub struct FlowMetrics {

@@ -10,7 +10,7 @@ use crate::config::Flow;
 use crate::metrics::{FlowMetrics, Problem, log};
 use crate::records::Parser;
 use crate::split::Following;
-use crate::tail::{Initial, Presence, State, Tail, Tracker};
+use crate::tail::{Cursor, Initial, Presence, State, Tail, Tracker, first_line};
 
 /// After this time without a write, a record of several lines is complete, and so is a rotated file's last line.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -147,8 +147,9 @@ impl Reader {
 
         for (copy, live) in self.tracker.possible_copies.drain(..) {
             let remedy = "if it is, add its name to filePattern";
-            let message =
-                || format!("{} is not sent, but may be a rotated copy of {}; {remedy}", copy.display(), live.display());
+            let message = || {
+                format!("{} is not sent, but may have earlier lines of {}; {remedy}", copy.display(), live.display())
+            };
             self.metrics.report(Problem::PossibleCopy, message);
         }
 
@@ -230,6 +231,10 @@ impl Reading<'_> {
 
             let last = data.len() < parser.chunk_bytes();
             let following = if last { following } else { Following::Anything };
+            if self.flow.header_lines > 0 && !check_header(tail, &mut cursor, data, following)? {
+                return Ok(true);
+            }
+
             let used = parser.parse(data, &mut cursor, following, |record, start, bytes| {
                 let mut end = *start;
                 end.advance(&chunk, bytes);
@@ -259,6 +264,32 @@ impl Reading<'_> {
 
         Err(Interruption::Stopped)
     }
+}
+
+/// Notes the file's first line. After a truncation, it starts a header only if it is the same as before. Returns false while
+/// too little is written to decide that.
+fn check_header(tail: &mut Tail, cursor: &mut Cursor, data: &[u8], following: Following) -> io::Result<bool> {
+    if cursor.offset > 0 && tail.position.first_line.is_none() {
+        let head = tail.open()?.head()?;
+        tail.position.first_line = first_line(&head).filter(|_| cursor.has_head(&head));
+    }
+    if cursor.offset > 0 || data.is_empty() {
+        return Ok(true);
+    }
+
+    let line = first_line(data);
+    match tail.position.first_line {
+        Some(_) if line.is_none() && following != Following::Nothing => return Ok(false),
+        Some(earlier) if line != Some(earlier) => {
+            let path = tail.path.display();
+            log(&format!("{path} starts with another line than before its truncation, so no header is skipped"));
+            cursor.header_lines = 0;
+        }
+        _ => {}
+    }
+
+    tail.position.first_line = line;
+    Ok(true)
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `millrace agent` as a process, with real files, logrotate and `kill -9`.
 
 mod checkpoints;
+mod links;
 mod names;
 mod rotation;
 mod streams;
@@ -32,6 +33,13 @@ fn start_cluster() -> Result<Cluster> {
 
 fn values(cluster: &Cluster, topic: &str) -> Result<Vec<String>> {
     Ok(read_committed(cluster, topic, 0)?.into_iter().filter_map(|(_, value)| value).collect())
+}
+
+/// Files that were written within one clock tick have no order.
+fn sorted_values(cluster: &Cluster, topic: &str) -> Result<Vec<String>> {
+    let mut values = values(cluster, topic)?;
+    values.sort_unstable();
+    Ok(values)
 }
 
 fn wait_for_value(cluster: &Cluster, topic: &str, value: &str) -> Result<Vec<String>> {

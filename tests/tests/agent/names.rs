@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{Host, TOPIC, start_cluster, values, wait_for_value};
+use super::{Host, TOPIC, sorted_values, start_cluster, values, wait_for_value};
 
 /// `#` is the number of the rotation.
 const NAMES: [&str; 17] = [
@@ -107,4 +107,23 @@ fn a_file_that_disappears_is_reported_once() -> Result<()> {
     fs::remove_file(host.path("app.log"))?;
     host.wait_for_log("app.log has disappeared")?;
     agent.stop()
+}
+
+#[test]
+fn the_generations_of_java_util_logging_are_sent() -> Result<()> {
+    let cluster = start_cluster()?;
+    let host = Host::new(&cluster, json!({"filePattern": "app.0.log"}))?;
+    host.append("app.0.log", "0\n")?;
+    host.once()?;
+
+    for line in 1..4 {
+        for generation in (0..line).rev() {
+            fs::rename(host.path(format!("app.{generation}.log")), host.path(format!("app.{}.log", generation + 1)))?;
+        }
+        host.append("app.0.log", format!("{line}\n"))?;
+    }
+    host.once()?;
+
+    assert_eq!(sorted_values(&cluster, TOPIC)?, ["0", "1", "2", "3"]);
+    Ok(())
 }

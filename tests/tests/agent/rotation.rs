@@ -10,7 +10,7 @@ use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::require;
 use serde_json::json;
 
-use super::{Host, TIMEOUT, TOPIC, start_cluster, values};
+use super::{Host, TIMEOUT, TOPIC, sorted_values, start_cluster, values};
 
 const LINES_PER_WRITE: usize = 300;
 
@@ -45,12 +45,24 @@ impl Application<'_> {
 
     fn write_and_rotate(&mut self) -> Result<()> {
         self.write()?;
-        let mut logrotate = require::command("logrotate");
-        let output =
-            logrotate.args(["-f", "-s"]).args(["state", "rotate.conf"].map(|name| self.host.path(name))).output()?;
-        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
+        rotate(self.host)
     }
+}
+
+fn configure_logrotate(host: &Host, directives: &[&str]) -> Result<()> {
+    let config = format!("{} {{\nrotate 100\n{}\n}}\n", host.path("app.log").display(), directives.join("\n"));
+    host.append("rotate.conf", config)?;
+
+    // logrotate refuses files and directories that others can write.
+    fs::set_permissions(host.path("rotate.conf"), fs::Permissions::from_mode(0o600))?;
+    Ok(fs::set_permissions(host.path(""), fs::Permissions::from_mode(0o700))?)
+}
+
+fn rotate(host: &Host) -> Result<()> {
+    let mut logrotate = require::command("logrotate");
+    let output = logrotate.args(["-f", "-s"]).args(["state", "rotate.conf"].map(|name| host.path(name))).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
 }
 
 fn no_line_is_lost(pattern: &str, directives: &[&str]) -> Result<()> {
@@ -59,11 +71,7 @@ fn no_line_is_lost(pattern: &str, directives: &[&str]) -> Result<()> {
     let settings = json!({"filePattern": pattern, "initialPosition": "END_OF_FILE", "retryMaxBackoffMillis": 200,
         "maxBufferSizeRecords": 50, "minTimeBetweenFilePollsMillis": 5});
     let host = Host::new(&cluster, settings)?;
-    let config = format!("{} {{\nrotate 100\n{}\n}}\n", host.path("app.log").display(), directives.join("\n"));
-    host.append("rotate.conf", config)?;
-    // logrotate refuses files and directories that others can write.
-    fs::set_permissions(host.path("rotate.conf"), fs::Permissions::from_mode(0o600))?;
-    fs::set_permissions(host.path(""), fs::Permissions::from_mode(0o700))?;
+    configure_logrotate(&host, directives)?;
     host.append("app.log", "before the first start\n")?;
     let (mut application, mut agent) = (Application { host: &host, lines: 0 }, host.start()?);
 
@@ -111,4 +119,25 @@ fn by_copytruncate() -> Result<()> {
 #[test]
 fn by_copytruncate_with_compression() -> Result<()> {
     no_line_is_lost("*.log", &["copytruncate", "compress"])
+}
+
+#[test]
+fn a_header_that_is_not_written_again_after_copytruncate_costs_no_row() -> Result<()> {
+    require::program("logrotate");
+    let cluster = start_cluster()?;
+    let host = Host::new(&cluster, json!({"skipHeaderLines": 1}))?;
+    configure_logrotate(&host, &["copytruncate", "compress"])?;
+    host.append("app.log", "id\n0\n")?;
+    host.once()?;
+
+    for rows in [&["1\n"][..], &["2\n", "3\n", "4\n"]] {
+        for row in rows {
+            rotate(&host)?;
+            host.append("app.log", row)?;
+        }
+        host.once()?;
+    }
+
+    assert_eq!(sorted_values(&cluster, TOPIC)?, ["0", "1", "2", "3", "4"]);
+    Ok(())
 }

@@ -1,6 +1,8 @@
 //! Each test runs twice: with one reader throughout, and with a restart from the stored positions before every pass.
 
 mod copies;
+mod former_targets;
+mod headers;
 mod links;
 mod lost_files;
 mod neighbours;
@@ -77,6 +79,19 @@ impl Scene {
 
     fn make_idle(&self, name: &str) {
         File::open(self.path(name)).unwrap().set_modified(SystemTime::now() - 2 * SETTLE).unwrap();
+    }
+
+    /// File times advance only with the kernel's clock tick, which takes up to 10 ms.
+    fn wait_for_tick(&self) {
+        let touch = || {
+            self.replace_content("clock", "tick");
+            fs::metadata(self.path("clock")).unwrap().modified().unwrap()
+        };
+
+        let start = touch();
+        while touch() <= start + Duration::from_millis(10) {
+            std::thread::yield_now();
+        }
     }
 
     /// What one pass sends.

@@ -10,6 +10,7 @@ use crc_fast::crc32_iscsi;
 use memchr::{memchr_iter, memmem, memrchr};
 
 use super::content::Content;
+use super::links::Target;
 use super::listing::{Listed, Naming};
 use super::padding::{MIN_HOLE, Padding, end_of_data};
 use super::position::{Cursor, Position, Stamp, State, WINDOW};
@@ -89,6 +90,7 @@ impl Tail {
         self.position.identity = file.identity;
         self.presence = Presence::Listed;
         self.position.learned = file.naming == Naming::Learned;
+        self.position.target = file.target.clone().filter(Target::is_utf8);
         self.position.disappeared = false;
         self.position.lost_ns = None;
         self.scheme_searched = false;
@@ -136,6 +138,11 @@ impl Tail {
     pub fn idle(&self) -> Duration {
         let idle = self.seen.map_or(Duration::ZERO, |(stamp, since)| stamp.age().max(since.elapsed()));
         self.padding_moved.map_or(idle, |moved| idle.min(moved.elapsed()))
+    }
+
+    /// Whether this process has seen no change for [`CLOSE_AFTER`].
+    pub fn is_quiet(&self) -> bool {
+        self.seen.is_some_and(|(_, since)| since.elapsed() > CLOSE_AFTER)
     }
 
     pub fn is_lost(&self) -> bool {

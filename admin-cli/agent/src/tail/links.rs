@@ -4,22 +4,40 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
+
+use super::names::may_rotate_to;
+
 /// Linux has the same limit.
 const MAX_LINK_DEPTH: usize = 40;
 
-/// By the directory and the name of their target.
-pub type Links = BTreeMap<PathBuf, BTreeMap<String, PathBuf>>;
+/// A link and the file that it points to, or once did. The checkpoint file stores this type.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub link: PathBuf,
+    pub path: PathBuf,
+}
 
-pub fn by_target(paths: Vec<PathBuf>) -> Links {
-    let mut links = Links::new();
-    for link in paths {
-        if let Some(target) = target_of(&link)
-            && let (Some(directory), Some(name)) = (target.parent(), target.file_name())
-        {
-            links.entry(directory.to_owned()).or_default().insert(name.to_string_lossy().into_owned(), link);
+impl Target {
+    pub fn of(link: &Path) -> Option<Target> {
+        Some(Target { link: link.to_owned(), path: target_of(link)? })
+    }
+
+    /// JSON cannot store other paths.
+    pub fn is_utf8(&self) -> bool {
+        self.link.to_str().is_some() && self.path.to_str().is_some()
+    }
+}
+
+/// By their directory and name.
+pub fn by_path(targets: &[Target]) -> BTreeMap<&Path, BTreeMap<String, &Target>> {
+    let mut directories = BTreeMap::<_, BTreeMap<_, _>>::new();
+    for target in targets {
+        if let (Some(directory), Some(name)) = (target.path.parent(), target.path.file_name()) {
+            directories.entry(directory).or_default().insert(name.to_string_lossy().into_owned(), target);
         }
     }
-    links
+    directories
 }
 
 /// The end of a chain of links, or `None` if `link` is not one. The file is missing during a rotation, so only its
@@ -31,4 +49,10 @@ pub fn target_of(link: &Path) -> Option<PathBuf> {
         path = path.parent()?.join(next);
     }
     Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
+}
+
+/// Rotation gives a linked file a name after its target.
+pub fn is_rotated_form(path: &Path, source: &Path) -> bool {
+    let is_form_of_target = |target: PathBuf| target.parent() == path.parent() && may_rotate_to(&target, path);
+    may_rotate_to(source, path) || target_of(source).is_some_and(is_form_of_target)
 }

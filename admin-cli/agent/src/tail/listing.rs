@@ -6,9 +6,11 @@ use std::{fmt, fs, io};
 
 use glob::{MatchOptions, Pattern};
 
-use super::links;
+use super::former_targets::{self, Followed};
+use super::links::{self, Target};
 use super::names::{
-    before_archiving, before_rotation, live_names, numbered_stem, possible_live_names, without_day, without_numbers,
+    before_archiving, before_rotation, first_generation, live_names, numbered_stem, possible_live_names, without_day,
+    without_numbers,
 };
 use super::position::{Identity, Stamp};
 
@@ -26,6 +28,8 @@ pub struct FilePattern {
     stems: Vec<Pattern>,
     /// The [`FilePattern::scheme`] of each name under which a followed file was found.
     pub schemes: BTreeSet<PathBuf>,
+    /// By link.
+    pub targets: BTreeMap<PathBuf, Followed>,
 }
 
 /// Why a file belongs to the flow.
@@ -39,6 +43,10 @@ pub enum Naming {
     Learned,
     /// Its name differs from that of a matching link's target only in the day.
     OtherDay,
+    /// A matching link pointed to it, or to the file that it is a rotated form of.
+    FormerTarget,
+    /// As above, but it may also be another log. It is only reported.
+    PossibleTarget,
 }
 
 #[derive(Debug, Clone)]
@@ -56,6 +64,8 @@ pub struct Listed {
     pub original: Option<PathBuf>,
     /// That file has changed since this one was created, so it is the one that is written now.
     pub replaced: bool,
+    /// What a matching link has called this content.
+    pub target: Option<Target>,
 }
 
 impl FilePattern {
@@ -65,7 +75,7 @@ impl FilePattern {
         let names = alternatives(&name.to_string_lossy())?;
         let stems = names.iter().map(|name| numbered_stem(name)).collect::<Option<_>>().unwrap_or_default();
         let names: Result<_, _> = names.iter().map(|name| Pattern::new(name).map_err(|error| error.msg)).collect();
-        Ok(FilePattern { names: names?, stems, absolute, schemes: BTreeSet::new() })
+        Ok(FilePattern { names: names?, stems, absolute, schemes: BTreeSet::new(), targets: BTreeMap::new() })
     }
 
     /// Lists each regular file once, oldest first. Omits the paths in `exclude`.
@@ -76,7 +86,7 @@ impl FilePattern {
             }
         };
         let mut files = Vec::new();
-        let mut matching_links = Vec::new();
+        let mut targets = Vec::new();
         let own = self.directories();
         let learned = self.learned_directories();
 
@@ -89,30 +99,25 @@ impl FilePattern {
                     continue;
                 }
 
-                match self.examine(&path, is_own) {
-                    Ok(file) => files.extend(file),
-                    Err(error) => failed(&path, error),
-                }
+                // If the link changes in between, the next scan must find a former target, so this comes first.
                 let is_link = entry.file_type().is_ok_and(|kind| kind.is_symlink());
-                if is_link && is_own && self.matches(&entry.file_name().to_string_lossy()) {
-                    matching_links.push(path);
+                let is_matching_link = is_link && is_own && self.matches(&entry.file_name().to_string_lossy());
+                let target = is_matching_link.then(|| Target::of(&path)).flatten();
+                targets.extend(target.clone());
+
+                match self.examine(&path, is_own) {
+                    Ok(file) => files.extend(file.map(|file| Listed { target, ..file })),
+                    Err(error) => failed(&path, error),
                 }
             }
         }
 
         // These are listed after the links, so that a target that is renamed in between has at least one entry.
-        let listed: HashSet<_> = files.iter().map(|file| file.identity).collect();
-        for (directory, links) in links::by_target(matching_links) {
-            let entries = fs::read_dir(&directory).map_err(|error| failed(&directory, error));
-            let paths = entries.into_iter().flatten().map_while(Result::ok).map(|entry| entry.path());
-            let dated = links.iter().filter_map(|(target, link)| Some((without_day(target)?, link.clone()))).collect();
-            for path in paths.filter(|path| !exclude.contains(path)) {
-                match examine_beside_target(&path, &links, &dated) {
-                    Ok(file) => files.extend(file.filter(|file| !listed.contains(&file.identity))),
-                    Err(error) => failed(&path, error),
-                }
-            }
-        }
+        let mut linked = self.list_former_targets(&targets, &mut failed);
+        linked.extend(list_beside_targets(&targets, &mut failed));
+        linked.sort_by_key(|file| file.naming == Naming::PossibleTarget);
+        let mut listed: HashSet<_> = files.iter().map(|file| file.identity).collect();
+        files.extend(linked.into_iter().filter(|file| !exclude.contains(&file.path) && listed.insert(file.identity)));
 
         let changed_ns = |file: &Listed| file.stamp.modified_ns.max(file.identity.created_ns);
         let changes: HashMap<_, _> = files.iter().map(|file| (file.path.clone(), changed_ns(file))).collect();
@@ -132,6 +137,23 @@ impl FilePattern {
 
         let mut seen = HashSet::new();
         files.retain(|file| seen.insert(file.identity));
+        files
+    }
+
+    fn list_former_targets(&self, targets: &[Target], failed: &mut impl FnMut(&Path, io::Error)) -> Vec<Listed> {
+        let mut files = Vec::new();
+        for present in targets {
+            let Some(followed) = self.targets.get(&present.link) else { continue };
+
+            for found in former_targets::find(present, followed, failed) {
+                let naming = if found.is_certain { Naming::FormerTarget } else { Naming::PossibleTarget };
+                let target = Some(Target { link: present.link.clone(), path: found.target });
+                match Listed::linked(&found.path, naming, &present.link) {
+                    Ok(file) => files.extend(file.map(|file| Listed { target, ..file })),
+                    Err(error) => failed(&found.path, error),
+                }
+            }
+        }
         files
     }
 
@@ -165,7 +187,9 @@ impl FilePattern {
 
         let scheme = self.scheme(path);
         let keeps_stem = || self.stems.is_empty() || self.stems.iter().any(|stem| stem.matches(&format!("{name} ")));
-        self.schemes.contains(&scheme) && (scheme.ends_with(ALL_ROTATED) || keeps_stem())
+        let is_own = || path.parent().is_some_and(|directory| self.is_own(directory));
+        let is_later_generation = || first_generation(name).is_some_and(|live| self.matches(&live)) && is_own();
+        self.schemes.contains(&scheme) && (scheme.ends_with(ALL_ROTATED) || keeps_stem() || is_later_generation())
     }
 
     fn is_own(&self, directory: &Path) -> bool {
@@ -214,49 +238,62 @@ impl FilePattern {
         };
 
         let original = unzipped.or(base.as_deref());
+        Ok(Listed::at(path, naming)?.map(|file| Listed {
+            rotated: original.is_some() || naming == Naming::Learned,
+            matches: unzipped.is_none() && matches(&name),
+            original: original.map(|name| path.with_file_name(name)),
+            ..file
+        }))
+    }
+}
+
+/// The rotated forms of the targets, and their files of other days.
+fn list_beside_targets(targets: &[Target], failed: &mut impl FnMut(&Path, io::Error)) -> Vec<Listed> {
+    let mut files = Vec::new();
+    for (directory, by_name) in links::by_path(targets) {
+        let by_log: HashMap<_, _> = by_name.iter().filter_map(|(name, it)| Some((without_day(name)?, it))).collect();
+        let entries = fs::read_dir(directory).map_err(|error| failed(directory, error));
+
+        for path in entries.into_iter().flatten().map_while(Result::ok).map(|entry| entry.path()) {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            let rotated = live_names(&name).find_map(|live| by_name.get(&live)).map(|it| (it, Naming::Archive));
+            let other_day = || by_log.get(&without_day(&name)?).map(|it| (*it, Naming::OtherDay));
+            let Some((present, naming)) = rotated.or_else(other_day) else { continue };
+
+            let target = (naming == Naming::Archive).then(|| Target::clone(present));
+            match Listed::linked(&path, naming, &present.link) {
+                Ok(file) => files.extend(file.map(|file| Listed { target, ..file })),
+                Err(error) => failed(&path, error),
+            }
+        }
+    }
+    files
+}
+
+impl Listed {
+    /// A rotated file, or `None` if `path` is no regular file.
+    fn at(path: &Path, naming: Naming) -> io::Result<Option<Listed>> {
         let metadata = fs::metadata(path)?;
         Ok(metadata.is_file().then(|| Listed {
             path: path.to_owned(),
             identity: Identity::of(&metadata),
             stamp: Stamp::of(&metadata),
-            gzip: unzipped.is_some(),
+            gzip: path.as_os_str().as_encoded_bytes().ends_with(b".gz"),
             naming,
-            rotated: original.is_some() || naming == Naming::Learned,
-            matches: unzipped.is_none() && matches(&name),
-            original: original.map(|name| path.with_file_name(name)),
+            rotated: true,
+            matches: false,
+            original: None,
             replaced: false,
+            target: None,
         }))
     }
-}
 
-/// Recognizes a rotated form of a link's target, or its file of another day. `links` has the links into the directory of
-/// `path` by target name, and `dated` by that name [`without_day`].
-fn examine_beside_target(
-    path: &Path,
-    links: &BTreeMap<String, PathBuf>,
-    dated: &BTreeMap<String, PathBuf>,
-) -> io::Result<Option<Listed>> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let rotated = live_names(&name).find_map(|live| links.get(&live)).map(|link| (link, Naming::Archive));
-    let other_day = || dated.get(&without_day(&name)?).map(|link| (link, Naming::OtherDay));
-    let Some((link, naming)) = rotated.or_else(other_day) else { return Ok(None) };
+    /// A file whose successor `link` points to.
+    fn linked(path: &Path, naming: Naming, link: &Path) -> io::Result<Option<Listed>> {
+        let original = |file: &Listed| if file.gzip { path.with_extension("") } else { link.to_owned() };
+        Ok(Listed::at(path, naming)?.map(|file| Listed { original: Some(original(&file)), ..file }))
+    }
 
-    let unzipped = name.strip_suffix(".gz");
-    let metadata = fs::metadata(path)?;
-    Ok(metadata.is_file().then(|| Listed {
-        path: path.to_owned(),
-        identity: Identity::of(&metadata),
-        stamp: Stamp::of(&metadata),
-        gzip: unzipped.is_some(),
-        naming,
-        rotated: true,
-        matches: false,
-        original: Some(unzipped.map_or_else(|| link.clone(), |plain| path.with_file_name(plain))),
-        replaced: false,
-    }))
-}
-
-impl Listed {
     /// Returns whether the file is still at its path.
     pub fn update_stamp(&mut self) -> bool {
         let metadata = fs::metadata(&self.path).ok().filter(|metadata| Identity::of(metadata) == self.identity);

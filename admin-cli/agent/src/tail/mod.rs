@@ -3,6 +3,8 @@
 mod content;
 mod copying;
 mod file;
+mod former_targets;
+mod header;
 mod links;
 mod listing;
 mod names;
@@ -12,6 +14,7 @@ mod search;
 mod tracker;
 
 pub use file::{Presence, Tail};
+pub use header::first_line;
 pub use listing::{FilePattern, Listed};
 pub use padding::MIN_HOLE;
 pub use position::{Change, Cursor, Position, State};

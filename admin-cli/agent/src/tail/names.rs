@@ -20,13 +20,10 @@ static DATE: LazyLock<Regex> =
 static DATE_IN_PATH: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(&format!(r"(?-u){DATE_START}([._:T-]?\d\d)*")).expect("the pattern is valid"));
 
-/// A whole day and its time, as the first group. Four separate digits are no time, because they may be a port or an id.
+/// A whole day, as the first group. A number after it may be an hour or an id.
 static DAY: LazyLock<Regex> = LazyLock::new(|| {
     let day = r"(19|20)[0-9]{2}[._-]?[01][0-9][._-]?[0-3][0-9]|([0-3][0-9][._-]){2}(19|20)[0-9]{2}";
-    let hour = "([01][0-9]|2[0-3])";
-    let sixty = "[0-5][0-9]";
-    let time = format!("[._:T-]?{hour}(([._:-]{sixty}){{0,2}}|{sixty}{sixty})|T?{hour}{sixty}");
-    Regex::new(&format!("(({day})({time})?)([^0-9]|$)")).expect("the pattern is valid")
+    Regex::new(&format!("({day})([^0-9]|$)")).expect("the pattern is valid")
 });
 
 /// Removes a rotation number such as `.1`, or a date such as `-20240131` or `.2024-01-31-09`.
@@ -57,15 +54,23 @@ pub fn before_archiving(name: &str, gzip: bool) -> impl Iterator<Item = String> 
 
 /// The names that any known scheme may have rotated to `name`, which may end in `.gz`.
 pub fn live_names(name: &str) -> impl Iterator<Item = String> {
-    let plain = name.strip_suffix(".gz").unwrap_or(name);
-    let numbered = before_rotation(plain).map(str::to_owned);
-    numbered.into_iter().chain(before_archiving(plain, plain.len() < name.len()))
+    before_any_rotation(name, name.ends_with(".gz"))
 }
 
 /// As [`live_names`], but any number before the extension counts. The name alone then proves no rotation.
 pub fn possible_live_names(name: &str) -> impl Iterator<Item = String> {
+    before_any_rotation(name, true)
+}
+
+fn before_any_rotation(name: &str, with_counters: bool) -> impl Iterator<Item = String> {
     let plain = name.strip_suffix(".gz").unwrap_or(name);
-    before_rotation(plain).map(str::to_owned).into_iter().chain(before_archiving(plain, true))
+    before_rotation(plain).map(str::to_owned).into_iter().chain(before_archiving(plain, with_counters))
+}
+
+/// The name with 0 as its last number. `java.util.logging` writes to `app.0.log`, and renames that to `app.1.log`.
+pub fn first_generation(name: &str) -> Option<String> {
+    let (start, end) = name.split_at(name.rfind(|c: char| c.is_ascii_digit())? + 1);
+    Some(format!("{}0{end}", start.trim_end_matches(|c: char| c.is_ascii_digit())))
 }
 
 /// What the files of one dated log have in common: the name without its day, rotation number and `.gz`. `None` for a name
@@ -75,7 +80,7 @@ pub fn without_day(name: &str) -> Option<String> {
     let rest = name[day.end()..].trim_end_matches(".gz");
     let unnumbered = rest.rsplit_once('.').filter(|(_, number)| number.len() <= 2 && number.parse::<u8>().is_ok());
 
-    Some(format!("{}/{}", &name[..day.start()], unnumbered.map_or(rest, |(before, _)| before)))
+    Some(format!("{}\0{}", &name[..day.start()], unnumbered.map_or(rest, |(before, _)| before)))
 }
 
 /// Matches the names that keep the numbers in the stem of `pattern`, once a space is appended to them. `None` if that stem
@@ -158,12 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn the_files_of_a_dated_log_differ_only_in_day_time_and_rotation_number() {
+    fn the_files_of_a_dated_log_differ_only_in_day_and_rotation_number() {
         for (first, second, expected) in [
             ("app-2027-01-08.log", "app-2027-01-09.log.2.gz", true),
-            ("app-2027-01-09-08.log", "app-2027-01-09-23.log", true),
-            ("app-2027-01-09_000000.log", "app-2027-01-10_235959.log", true),
-            ("app.202701090830", "app.202701090945", true),
+            ("app-2027-01-09-01.log", "app-2027-01-09-02.log", false),
+            ("app-2027-01-09_100001.log", "app-2027-01-10_100002.log", false),
             ("app-31-01-2027.log", "app-01-02-2027.log", true),
             ("app-2027-01-08-8080.log", "app-2027-01-09-8080.log", true),
             ("app-2027-01-09-8080.log", "app-2027-01-09-8081.log", false),

@@ -7,6 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crc_fast::crc32_iscsi;
 use serde::{Deserialize, Serialize};
 
+use super::links::Target;
+
 /// The bytes that each of a cursor's two checksums covers.
 pub const WINDOW: u64 = 1024;
 
@@ -133,6 +135,12 @@ pub struct Position {
     /// When a scan first missed the content. It is stored so that short runs forget positions too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_ns: Option<u64>,
+    /// The link through which the file was found, and the name that the file had as its target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<Target>,
+    /// In a flow that skips headers, the checksum of the first line. At offset 0, that of the content before a truncation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_line: Option<u32>,
 }
 
 impl Position {

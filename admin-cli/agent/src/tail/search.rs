@@ -7,7 +7,7 @@ use std::{fs, io};
 use super::content::Content;
 use super::file::{Presence, Tail};
 use super::listing::Listed;
-use super::names::{adds_number, live_names, possible_live_names};
+use super::names::{adds_number, first_generation, live_names, possible_live_names};
 use super::position::{Identity, Position, Stamp, WINDOW};
 
 const MAX_CANDIDATES: usize = 100_000;
@@ -22,10 +22,15 @@ pub fn candidates(directory: &Path, listed: &[Listed]) -> Vec<PathBuf> {
     all.map(|entry| entry.path()).filter(|path| !listed.contains(path)).take(MAX_CANDIDATES).collect()
 }
 
-/// The candidate that has the file's content, and a number added to its name or directory.
+/// The candidate that has the file's content, and a number added to its name or directory. Or the file itself, renamed to a
+/// later generation.
 pub fn find<'a>(tail: &Tail, candidates: &'a [PathBuf]) -> Option<&'a PathBuf> {
     candidates.iter().find(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if path.parent() == tail.path.parent() && first_generation(&name).is_some_and(|live| live == tail.name()) {
+            return fs::metadata(path).is_ok_and(|metadata| Identity::of(&metadata) == tail.position.identity);
+        }
+
         // Logback compresses from a temporary file.
         let is_plausible = adds_number(&tail.path, path) && !name.ends_with(".tmp");
         is_plausible && has_content(path, name.ends_with(".gz"), tail).unwrap_or(false)

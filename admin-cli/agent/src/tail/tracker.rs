@@ -7,10 +7,12 @@ use std::{fs, io};
 
 use super::content::Content;
 use super::copying::is_recent_copy;
-use super::file::{CLOSE_AFTER, Presence, Tail, cursor_at_end};
-use super::links::target_of;
+use super::file::{Presence, Tail, cursor_at_end};
+use super::former_targets::Followed;
+use super::header::Truncations;
+use super::links::is_rotated_form;
 use super::listing::{FilePattern, Listed, Naming};
-use super::names::{before_rotation, may_rotate_to};
+use super::names::before_rotation;
 use super::position::{Change, Cursor, Identity, Position, State, WINDOW};
 use super::search;
 
@@ -43,13 +45,15 @@ pub struct Tracker {
     archives_since_ns: u64,
     schemes_since_ns: HashMap<PathBuf, u64>,
     other_days_since_ns: u64,
+    /// The last listing's files with [`Naming::PossibleTarget`]. Each is reported once.
+    possible_targets: HashSet<Identity>,
     /// Oldest first.
     pub files: Vec<Tail>,
     /// Since the caller last took them.
     pub changes: Vec<Change>,
     pub errors: Vec<(PathBuf, io::Error)>,
     pub disappeared: Vec<PathBuf>,
-    /// Files that are not sent, each with the followed file whose copy it may be.
+    /// Files that are not sent, each with the followed file whose copy or predecessor it may be.
     pub possible_copies: Vec<(PathBuf, PathBuf)>,
     /// Files that failed recently.
     pub failures: HashMap<PathBuf, Instant>,
@@ -79,6 +83,7 @@ impl Tracker {
             archives_since_ns: 0,
             schemes_since_ns: HashMap::new(),
             other_days_since_ns: 0,
+            possible_targets: HashSet::new(),
             disappeared: Vec::new(),
             possible_copies: Vec::new(),
             files,
@@ -99,9 +104,10 @@ impl Tracker {
         self.earlier_patterns = earlier_patterns;
     }
 
-    /// A flow has learned names only if it has run before.
+    /// A flow has learned names and former targets only if it has run before.
     fn initial_for(&self, file: &Listed, initial: Initial) -> Initial {
-        let has_run = file.naming == Naming::Learned || self.earlier_files.contains(&file.identity);
+        let has_run = matches!(file.naming, Naming::Learned | Naming::FormerTarget)
+            || self.earlier_files.contains(&file.identity);
         if has_run { Initial::Start } else { initial }
     }
 
@@ -114,12 +120,38 @@ impl Tracker {
         let learned =
             self.files.iter().filter(|tail| tail.position.learned).map(|tail| self.pattern.scheme(&tail.path));
         self.pattern.schemes = learned.chain(self.schemes_since_ns.keys().cloned()).collect();
+        self.pattern.targets = self.followed_targets();
+
         let listed = self.pattern.list_except(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)));
+        let (possible, listed) = listed.into_iter().partition(|file| file.naming == Naming::PossibleTarget);
+        self.report_possible_targets(possible);
 
         // These are listed second, so that they include a file that has just been created.
         let earlier = self.earlier_patterns.iter().flat_map(|pattern| pattern.list_except(&self.exclude, |_, _| {}));
         self.earlier_files = earlier.map(|file| file.identity).collect();
         listed
+    }
+
+    /// By link. A former target is listed until it is finished and quiet.
+    fn followed_targets(&self) -> BTreeMap<PathBuf, Followed> {
+        let mut links = BTreeMap::<_, Followed>::new();
+        for tail in self.files.iter().filter(|tail| !(tail.is_finished() && tail.is_quiet())) {
+            if let Some(target) = &tail.position.target {
+                let written_ns = links.entry(target.link.clone()).or_default().entry(target.path.clone()).or_default();
+                *written_ns = tail.position.written_ns().max(*written_ns);
+            }
+        }
+        links
+    }
+
+    fn report_possible_targets(&mut self, possible: Vec<Listed>) {
+        let reported = std::mem::replace(&mut self.possible_targets, possible.iter().map(|it| it.identity).collect());
+
+        for file in possible.into_iter().filter(|file| !reported.contains(&file.identity)) {
+            if self.files.iter().all(|tail| tail.position.identity != file.identity) {
+                self.possible_copies.extend(file.target.map(|target| (file.path, target.link)));
+            }
+        }
     }
 
     /// A listing is not atomic: files can be rotated between its entries.
@@ -135,12 +167,16 @@ impl Tracker {
             (0..self.files.len()).filter(|i| self.files[*i].presence != Presence::Listed).collect();
         new.retain(|file| !self.failures.contains_key(&file.path));
         self.other_days_since_ns = self.files.iter().map(|tail| tail.position.written_ns()).min().unwrap_or(0);
+        let mut truncations = Truncations::of(if self.header_lines > 0 && !new.is_empty() { &self.files } else { &[] });
         for file in &new {
-            let Err(error) = self.admit(file, self.initial_for(file, initial), &mut sources) else { continue };
+            let admitted = self.admit(file, self.initial_for(file, initial), &mut sources, &mut truncations);
+            let Err(error) = admitted else { continue };
             if self.failed(&file.path, error) && initial == Initial::Start {
                 break;
             }
         }
+
+        self.changes.extend(truncations.update_unread(&mut self.files));
 
         self.earlier_patterns.clear();
         if !self.postponed {
@@ -182,7 +218,9 @@ impl Tracker {
                 self.possible_copies.extend(copy.map(|copy| (copy.clone(), tail.path.clone())));
             }
 
-            let found = found.map(|path| self.pattern.scheme(path));
+            // A link's target has not been renamed, so its name is no rotation scheme.
+            let target = position.target.as_ref().and_then(|target| target.path.file_name());
+            let found = found.filter(|path| path.file_name() != target).map(|path| self.pattern.scheme(path));
             if let Some(scheme) = found.filter(|scheme| !self.pattern.schemes.contains(scheme)) {
                 let since = self.schemes_since_ns.entry(scheme).or_insert(u64::MAX);
                 *since = position.written_ns().min(*since);
@@ -287,8 +325,11 @@ impl Tracker {
             return Ok(false);
         }
 
-        let changed = tail.path != file.path || tail.position.lost_ns.is_some();
+        let target = tail.position.target.take();
+        let has_moved = tail.path != file.path || tail.position.lost_ns.is_some();
         tail.attach(file);
+
+        let changed = has_moved || tail.position.target != target;
         self.changes.extend(changed.then(|| (tail.id, Some(tail.position.clone()))));
         Ok(true)
     }
@@ -323,10 +364,16 @@ impl Tracker {
     }
 
     /// Continues the position of a lost or unlisted file if `file` is its copy, and otherwise makes a new one.
-    fn admit(&mut self, file: &Listed, initial: Initial, sources: &mut Vec<usize>) -> io::Result<()> {
+    fn admit(
+        &mut self,
+        file: &Listed,
+        initial: Initial,
+        sources: &mut Vec<usize>,
+        truncations: &mut Truncations,
+    ) -> io::Result<()> {
         let mut content = Content::open(&file.path, file.identity, file.gzip)?;
         let since_ns = match file.naming {
-            Naming::Pattern => 0,
+            Naming::Pattern | Naming::FormerTarget | Naming::PossibleTarget => 0,
             Naming::Archive => self.archives_since_ns,
             Naming::OtherDay => self.other_days_since_ns,
             Naming::Learned => self.schemes_since_ns.get(&self.pattern.scheme(&file.path)).copied().unwrap_or(0),
@@ -364,6 +411,7 @@ impl Tracker {
             };
             let path = file.path.to_string_lossy().into();
             let finished = (skipped && file.gzip).then_some(file.stamp);
+            let first_line = if skipped { None } else { truncations.line_before(file, &mut content)? };
             self.next_id = self.next_id.wrapping_add(1);
             let position = Position {
                 path,
@@ -374,6 +422,8 @@ impl Tracker {
                 disappeared: false,
                 first_modified_ns: Some(file.stamp.modified_ns),
                 lost_ns: None,
+                target: None,
+                first_line,
             };
             self.files.push_mut(Tail::new(self.next_id.wrapping_sub(1), position))
         };
@@ -387,10 +437,15 @@ impl Tracker {
 
     fn retire(&mut self) {
         self.files.retain_mut(|tail| {
-            let quiet = tail.seen.is_some_and(|(_, since)| since.elapsed() > CLOSE_AFTER);
+            let quiet = tail.is_quiet();
             match tail.presence {
                 Presence::Listed if quiet => tail.close(),
-                Presence::Unlisted if quiet && tail.is_finished() => tail.lose(false),
+                Presence::Unlisted if quiet && tail.is_finished() => {
+                    // A former target is expected to leave the listing.
+                    let target = tail.position.target.take();
+                    tail.position.disappeared |= target.is_some_and(|target| target.link != tail.path);
+                    tail.lose(false);
+                }
                 Presence::Lost { .. }
                     if tail.position.lost_for() > FORGET_AFTER || tail.position.cursor.offset == 0 =>
                 {
@@ -420,12 +475,6 @@ fn is_named_as_copy(file: &Listed, source: &Tail) -> bool {
     let new = file.identity;
     let other_device = Identity { device: new.device, ..old } == new;
     old != new && (other_device || file.rotated && is_rotated_form(&file.path, &source.path))
-}
-
-/// Rotation gives a linked file a name after its target.
-fn is_rotated_form(path: &Path, source: &Path) -> bool {
-    let is_form_of_target = |target: PathBuf| target.parent() == path.parent() && may_rotate_to(&target, path);
-    may_rotate_to(source, path) || target_of(source).is_some_and(is_form_of_target)
 }
 
 fn identities(directory: &Path) -> HashMap<Identity, PathBuf> {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn link(scene: &Scene, target: &str, hard: bool) {
+pub fn link(scene: &Scene, target: &str, hard: bool) {
     let linked = if hard {
         fs::hard_link(scene.path(target), scene.path("link"))
     } else {

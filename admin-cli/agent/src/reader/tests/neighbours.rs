@@ -83,3 +83,33 @@ fn a_file_that_may_be_a_copy_or_another_log_is_reported() {
         }
     }
 }
+
+/// `java.util.logging` rotates like this.
+#[test]
+fn later_generations_of_a_log_are_sent_but_not_other_instances() {
+    for name in ["app@.#.log", "app@.log.#", "java@-#.txt"] {
+        let own = |generation: u32| name.replace('@', "1").replace('#', &generation.to_string());
+        for mut scene in scenes(&own(0), "") {
+            scene.append(&own(0), "0\n");
+            assert_eq!(scene.read(), "0\n");
+
+            for number in 1..4 {
+                scene.wait_for_tick();
+                scene.append(&own(0), &format!("{number}\n"));
+                (0..number).rev().for_each(|generation| scene.rename(&own(generation), &own(generation + 1)));
+                scene.append(&name.replace('@', "2").replace('#', &number.to_string()), "other\n");
+            }
+            scene.append(&own(0), "4\n");
+            assert_eq!(scene.read(), "1\n2\n3\n4\n", "{name}");
+        }
+    }
+
+    for mut scene in scenes("worker-0.log", "") {
+        scene.append("worker-0.log", "0\n");
+        assert_eq!(scene.read(), "0\n");
+        scene.append("worker-1.log", "0\nother\n");
+        scene.rename("worker-0.log", "worker-0.1.log");
+        scene.append("worker-1.1.log", "other\n");
+        assert_eq!(scene.read(), "");
+    }
+}

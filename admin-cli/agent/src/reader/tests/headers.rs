@@ -1,0 +1,84 @@
+//! `skipHeaderLines` when the program does or does not write its header again after a truncation.
+
+use super::*;
+
+const SKIP: &str = r#""skipHeaderLines": 2"#;
+const HEADER: &str = "id\n--\n";
+
+#[test]
+fn only_a_repeated_header_is_skipped_after_a_truncation() {
+    for (again, copy) in [("", true), ("", false), (HEADER, true), (HEADER, false)] {
+        for mut scene in scenes("log", SKIP) {
+            scene.append("log", &format!("{HEADER}0\n"));
+            assert_eq!(scene.read(), "0\n");
+
+            for number in 1..4 {
+                if copy {
+                    scene.copy("log", &format!("log.{number}"));
+                }
+                scene.replace_content("log", "");
+                assert_eq!(scene.read(), "");
+
+                let rows = format!("{number}a\n{number}b\n{number}c\n");
+                let mut sent = String::new();
+                for character in again.chars().chain(rows.chars()) {
+                    scene.append("log", &character.to_string());
+                    sent += &scene.read();
+                }
+                assert_eq!(sent, rows, "{again:?} {copy}");
+            }
+        }
+    }
+}
+
+#[test]
+fn unread_copies_keep_their_first_rows() {
+    for (pattern, name) in [("app.log", "app.log.#"), ("*.log", "app.#.log"), ("app.log", "app.log-2025010#")] {
+        for (again, is_read) in [("", true), ("", false), (HEADER, true), (HEADER, false)] {
+            for mut scene in scenes(pattern, SKIP) {
+                scene.append("app.log", if is_read { HEADER } else { "" });
+                assert_eq!(scene.read(), "");
+                scene.append("app.log", if is_read { "" } else { HEADER });
+
+                for number in ["1", "2", "3"] {
+                    scene.append("app.log", &format!("{number}\n"));
+                    scene.copy("app.log", &name.replace('#', number));
+                    scene.replace_content("app.log", again);
+                }
+                scene.append("app.log", "4\n");
+
+                let sent = scene.read();
+                let rows = std::collections::BTreeSet::from_iter(sent.lines());
+                assert_eq!(Vec::from_iter(rows), ["1", "2", "3", "4"], "{name} {again:?} {is_read}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_first_start_at_the_end_learns_the_first_line() {
+    for mut scene in scenes("log", SKIP) {
+        scene.append("log", &format!("{HEADER}0\n"));
+        scene.reader.tracker.scan(Initial::End);
+        assert_eq!(scene.read(), "");
+
+        scene.replace_content("log", "1\n");
+        assert_eq!(scene.read(), "1\n");
+    }
+}
+
+#[test]
+fn a_new_file_may_have_another_header() {
+    for mut scene in scenes("log", SKIP) {
+        for day in ["1", "2", "3"] {
+            scene.append("log", &format!("# day {day}\nid\n{day}\n"));
+            assert_eq!(scene.read(), format!("{day}\n"));
+
+            scene.rename("log", &format!("log.{day}"));
+            scene.append("log", "");
+            assert_eq!(scene.read(), "");
+            scene.compress(&format!("log.{day}"));
+            scene.remove(&format!("log.{day}"));
+        }
+    }
+}

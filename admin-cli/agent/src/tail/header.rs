@@ -1,0 +1,79 @@
+//! Tells a header from data after a truncation. After `copytruncate`, most programs continue without a header.
+
+use std::io;
+use std::path::PathBuf;
+
+use crc_fast::crc32_iscsi;
+use memchr::memchr;
+
+use super::content::Content;
+use super::file::{Presence, Tail};
+use super::links::is_rotated_form;
+use super::listing::Listed;
+use super::names::adds_number;
+use super::position::{Change, Position, WINDOW};
+
+/// The checksum of the first line of `start`, or of its first [`WINDOW`] bytes. `None` while that is incomplete.
+pub fn first_line(start: &[u8]) -> Option<u32> {
+    let window = start.get(..WINDOW as usize);
+    let line = memchr(b'\n', window.unwrap_or(start)).map(|end| &start[..end]);
+    line.or(window).map(crc32_iscsi)
+}
+
+/// The files that a scan found truncated, and the unread ones, whose truncation leaves no trace.
+pub struct Truncations(Vec<Truncation>);
+
+struct Truncation {
+    id: u64,
+    path: PathBuf,
+    position: Position,
+}
+
+impl Truncations {
+    pub fn of(files: &[Tail]) -> Truncations {
+        let truncated =
+            files.iter().filter(|tail| tail.presence == Presence::Lost { truncated: true } || is_unread(tail));
+        let truncation =
+            |tail: &Tail| Truncation { id: tail.id, path: tail.path.clone(), position: tail.position.clone() };
+        Truncations(truncated.map(truncation).collect())
+    }
+
+    /// The first line before the truncation, if `file` is a truncated file or its copy.
+    pub fn line_before(&mut self, file: &Listed, content: &mut Content) -> io::Result<Option<u32>> {
+        if let Some(own) = self.0.iter().rfind(|it| it.position.identity == file.identity) {
+            return Ok(own.position.first_line);
+        }
+
+        let is_source = |it: &&mut Truncation| {
+            let is_named_as_copy =
+                adds_number(&it.path, &file.path) || file.rotated && is_rotated_form(&file.path, &it.path);
+            is_named_as_copy && file.stamp.modified_ns >= it.position.written_ns()
+        };
+        let Some(source) = self.0.iter_mut().rfind(is_source) else { return Ok(None) };
+
+        let line = source.position.first_line;
+        if line.is_none() {
+            // This is the first copy, so it has the header.
+            source.position.first_line = first_line(&content.head()?);
+        }
+        Ok(line)
+    }
+
+    /// Gives unread files the first line of their first copy.
+    pub fn update_unread(self, files: &mut [Tail]) -> Vec<Change> {
+        let mut changes = Vec::new();
+        for Truncation { id, position, .. } in self.0.into_iter().filter(|it| it.position.first_line.is_some()) {
+            let is_uninformed =
+                |tail: &&mut Tail| tail.id == id && is_unread(tail) && tail.position.first_line.is_none();
+            if let Some(tail) = files.iter_mut().find(is_uninformed) {
+                tail.position.first_line = position.first_line;
+                changes.push((id, Some(tail.position.clone())));
+            }
+        }
+        changes
+    }
+}
+
+fn is_unread(tail: &Tail) -> bool {
+    tail.presence == Presence::Listed && tail.position.cursor.offset == 0
+}
