@@ -4,6 +4,7 @@ import base64
 import json
 import threading
 from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
 
 import test_firehose_support as firehose
 from test_lambda_support import (
@@ -70,6 +71,33 @@ def test_children_wait_for_a_parent_that_fails():
     create("parents", BatchSize=7, ParallelizationFactor=3)
     rounds.check(function.data)
     assert len(function.accepted) == KEYS * rounds.count
+
+
+def test_concurrent_calls_map_a_source_to_a_function_once():
+    stream("raced")
+    clients = [client("lambda", node) for node in (1, 2, 3) * 4]
+
+    def race(call):
+        """Returns the results of the calls that did not conflict."""
+        barrier = threading.Barrier(len(clients))
+
+        def attempt(index):
+            barrier.wait()
+            try:
+                return call(index, clients[index])
+            except clients[index].exceptions.ResourceConflictException:
+                return None
+
+        with ThreadPoolExecutor(len(clients)) as pool:
+            return [result for result in pool.map(attempt, range(len(clients))) if result]
+
+    same = race(lambda _, through: create("raced", through, Enabled=False))
+    distinct = race(lambda index, through: create("raced", through, Enabled=False, FunctionName=f"f{index}"))
+    updated = race(lambda index, through: through.update_event_source_mapping(UUID=distinct[index], FunctionName="one"))
+    assert (len(same), len(distinct), len(updated)) == (1, len(clients), 1)
+
+    for uuid in same + distinct:
+        clients[0].delete_event_source_mapping(UUID=uuid)
 
 
 def test_firehose_reads_parents_before_children():

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `lambda/<uuid>` | [`Mapping`] |
 //! | `lambda-progress/<uuid>` | [`Progress`] |
+//! | `lambda-uniqueness` | `{}`. Only its version is used |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub const MAPPINGS: &str = MAPPING_KEY_PREFIX;
 pub const PROGRESS: &str = MAPPING_PROGRESS_PREFIX;
+pub const UNIQUENESS: &str = "lambda-uniqueness";
 
 /// The group name in the ACLs of a function's mappings.
 pub fn acl_name(function: &str) -> String {

@@ -19,10 +19,10 @@ use millrace_metadata::features::{self, STREAM_CONSUMERS};
 use millrace_security::{Operation, ResourceKind};
 
 use super::describe::describe;
-use super::lookup::{arn, decode, invalid, store, translated};
-use super::settings::{apply, check};
+use super::lookup::{MAX_CONFLICTS, arn, conflict, decode, invalid, store, translated, uniqueness};
+use super::settings::{apply, check, check_unique};
 use super::source::Source;
-use crate::documents::{Mapping, PROGRESS, Progress};
+use crate::documents::{MAPPINGS, Mapping, PROGRESS, Progress};
 use crate::service::Lambda;
 
 const UNLIMITED: i64 = -1;
@@ -56,10 +56,29 @@ pub async fn create(lambda: Arc<Lambda>, mut call: Call) -> Result<Response, Err
         progress.set_position(partition, position);
     }
 
-    let changes = vec![store(&image, &mapping, ABSENT)?, put(&format!("{PROGRESS}{uuid}"), ABSENT, &progress)?];
-    lambda.cluster.alter(changes).await.map_err(translated)?;
+    insert(&lambda, &mapping, &progress).await?;
     let description = describe(&lambda, &call, mapping);
     call.reply_with_status(202, &description)
+}
+
+async fn insert(lambda: &Lambda, mapping: &Mapping, progress: &Progress) -> Result<(), Error> {
+    let uuid = mapping.uuid();
+    let mut image = lambda.cluster.image();
+
+    for _ in 0..MAX_CONFLICTS {
+        check_unique(&image, mapping)?;
+        let progress = put(&format!("{PROGRESS}{uuid}"), ABSENT, progress)?;
+        match lambda.cluster.alter(vec![store(&image, mapping, ABSENT)?, progress, uniqueness(&image)?]).await {
+            Err(ClusterError::Conflict) => image = lambda.cluster.current_image().await,
+            result => return result.map_err(translated),
+        }
+
+        // A repeated command conflicts if the first one succeeded and another call followed.
+        if image.documents().get(&format!("{MAPPINGS}{uuid}")).is_some() {
+            return Ok(());
+        }
+    }
+    Err(conflict("Other calls are creating mappings; repeat this one."))
 }
 
 /// With the members that cannot be updated.

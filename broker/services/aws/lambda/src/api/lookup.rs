@@ -1,14 +1,15 @@
 //! What the handlers share: errors, authorization, and reading and changing a mapping's document.
 
 use millrace_aws::allowance::{Allowance, RESERVE_DIVISOR};
-use millrace_aws::{Call, Error, check_name};
+use millrace_aws::{Call, Empty, Error, check_name};
 use millrace_aws_model::Decode;
 use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
+use millrace_metadata::document::ABSENT;
 use millrace_security::{Operation, ResourceKind};
 
-use crate::documents::{MAPPINGS, Mapping};
+use crate::documents::{MAPPINGS, Mapping, UNIQUENESS};
 use crate::service::Lambda;
 
 const MAX_MAPPINGS: usize = 1000;
@@ -18,7 +19,7 @@ const MAX_TOTAL_BYTES: usize = 8 << 20;
 const SMALL_CHANGE_BYTES: usize = 16;
 const UUID_LENGTH: usize = 36;
 /// How often a change is tried when others change the same document.
-const MAX_CONFLICTS: usize = 20;
+pub const MAX_CONFLICTS: usize = 200;
 
 pub fn invalid(why: impl ToString) -> Error {
     Error::new("InvalidParameterValueException", why.to_string())
@@ -86,6 +87,13 @@ pub fn store(image: &Image, mapping: &Mapping, version: u64) -> Result<DocumentC
     Ok(change)
 }
 
+/// A change that fails if another mapping was created or got another function since `image`. Two concurrent calls could
+/// otherwise both find that they are unique.
+pub fn uniqueness(image: &Image) -> Result<DocumentChange, Error> {
+    let version = image.documents().get(UNIQUENESS).map_or(ABSENT, |document| document.version);
+    put(UNIQUENESS, version, &Empty {}).map_err(translated)
+}
+
 /// Stores the changed mapping, and starts again after a conflict.
 pub async fn modify(
     lambda: &Lambda,
@@ -95,10 +103,16 @@ pub async fn modify(
 ) -> Result<Mapping, Error> {
     for _ in 0..MAX_CONFLICTS {
         let (mut mapping, version) = find(lambda, call, uuid, Operation::Read).await?;
+        let image = lambda.cluster.image();
+        let function = mapping.configuration.function_arn.clone();
         change(&mut mapping)?;
 
-        let stored = store(&lambda.cluster.image(), &mapping, version)?;
-        match lambda.cluster.alter(vec![stored]).await {
+        let mut changes = vec![store(&image, &mapping, version)?];
+        if mapping.configuration.function_arn != function {
+            changes.push(uniqueness(&image)?);
+        }
+
+        match lambda.cluster.alter(changes).await {
             Err(ClusterError::Conflict) => {}
             result => return result.map(|()| mapping).map_err(translated),
         }

@@ -98,7 +98,7 @@ pub fn check(lambda: &Lambda, call: &Call, image: &Image, mapping: &Mapping) -> 
     check_unique(image, mapping)
 }
 
-fn check_unique(image: &Image, mapping: &Mapping) -> Result<(), Error> {
+pub fn check_unique(image: &Image, mapping: &Mapping) -> Result<(), Error> {
     let others = image.documents().under(MAPPINGS).filter_map(|document| parse::<Mapping>(document).ok());
     for other in others.filter(|other| other.uuid() != mapping.uuid()) {
         let is_same_function = other.configuration.function_arn == mapping.configuration.function_arn;
