@@ -37,7 +37,7 @@ from test_firehose_support import (
     stream_source,
     update,
 )
-from test_lambda_support import transaction
+from test_lambda_support import kcat, transaction
 from test_support import BROKERS, client, fails, millrace, wait_for
 
 NEWLINES = {"AppendDelimiterToRecord": {}}
@@ -268,6 +268,30 @@ def test_lambda_results_and_the_backup():
     settle("broken", 0, 1)
     error = errors(objects("broken", "processing-failed/"))[b"kept"]
     assert (error["attemptsMade"], error["errorCode"]) == (2, "Lambda.FunctionError") and "boom" in last_error("broken")
+
+
+def test_retries_of_a_function_are_reported_and_an_update_ends_them():
+    routes["/2015-03-31/functions/mistyped"] = lambda _: (500, {"Message": "unavailable"})
+    create("corrected", **processors(Lambda=function("mistyped", NumberOfRetries="300")))
+    put("corrected", [b"a"])
+    wait_for("the error", lambda: "Lambda." in last_error("corrected"))
+
+    deploy("corrected", lambda data: {"data": data.upper()})
+    update("corrected", ExtendedS3DestinationUpdate=processors(Lambda=function("corrected")))
+    settle("corrected", 1)
+    assert list(objects("corrected").values()) == [b"A"] and not last_error("corrected")
+
+
+def test_a_backlog_does_not_exceed_the_partition_limit():
+    query = {"MetadataExtractionQuery": "{k: .k}", "JsonParsingEngine": "JQ-1.6"}
+    steps = processors(MetadataExtraction=query, **NEWLINES) | partitioned("data/!{partitionKeyFromQuery:k}/")
+    assert millrace("topic", "create", "backlog").returncode == 0
+    for first in (0, 300):
+        kcat("-P", "-t", "backlog", stdin="".join(f'{{"k": {key}}}\n' for key in range(first, first + 300)))
+
+    create("backlog", kafka_source("backlog", ReadFromTimestamp=datetime(2020, 1, 1, tzinfo=UTC)), **steps)
+    settle("backlog", 600)
+    assert sorted(json.loads(line)["k"] for line in lines(objects("backlog", "data/"))) == list(range(600))
 
 
 def test_a_stream_source_is_deaggregated_across_a_split():

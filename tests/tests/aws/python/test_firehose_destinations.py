@@ -220,6 +220,24 @@ def test_opensearch_gets_only_the_throttled_documents_again():
     assert requests[0][0][0]["create"]["_index"] == f"logs-{month:%Y-%m}"
 
 
+def test_opensearch_is_retried_while_the_index_refuses_all_documents():
+    refusals = [
+        {"type": "index_closed_exception", "reason": "closed"},
+        {"type": "validation_exception", "reason": "Validation Failed: 1: this action would add [2] total shards"},
+        {"type": "illegal_argument_exception", "reason": "no write index is defined for alias [logs]"},
+    ]
+
+    def bulk(_):
+        return 200, {"items": [{"create": {"status": 400, "error": refusals.pop()} if refusals else {"status": 201}}]}
+
+    routes["/domain/_bulk"] = bulk
+    domain = "arn:aws:es:eu-west-1:000000000000:domain/logs"
+    create("closed", "Amazonopensearchservice", RoleARN=ROLE, DomainARN=domain, IndexName="a", BufferingHints=AT_ONCE)
+    put("closed", [b"{}"])
+    settle("closed", 1)
+    assert not refusals
+
+
 def test_a_request_that_is_too_large_for_opensearch_is_split():
     def bulk(request):
         if len(request.body) > 100_000:

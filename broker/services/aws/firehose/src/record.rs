@@ -12,7 +12,7 @@ use crate::payload;
 const RECORD_OVERHEAD_BYTES: usize = 160;
 
 /// Where a record comes from. It is part of the staging format.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Message)]
 pub struct Origin {
     #[prost(int32, tag = "1")]
     pub partition: i32,

@@ -1,6 +1,6 @@
 //! One attempt to deliver what is left of a plan. It holds records only while it runs.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -16,6 +16,7 @@ use super::buffering::{COPIES, pool};
 use super::objects::{self, Output, Volume};
 use super::source::{RangeReader, source_of};
 use super::staging;
+use super::unsent::Unsent;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::destination::redshift::{Redshift, manifest};
 use crate::destination::{Endpoint, MAX_REQUEST_RECORDS};
@@ -37,9 +38,8 @@ pub struct Task {
     done: bool,
     /// Whether its objects are stored and counted.
     stored: bool,
-    /// The records that the endpoint has not accepted. `None` before the first request. Compaction can remove records
-    /// between two attempts, so an index would name another one.
-    unsent: Option<HashSet<Origin>>,
+    /// `None` before the first request.
+    unsent: Option<Unsent>,
     attempts: u32,
     first_failure: Option<Instant>,
     /// Why records went to the error prefix instead of the destination.
@@ -226,11 +226,14 @@ impl Attempt<'_> {
         task: &mut Task,
         memory: &mut Reservation<'_>,
     ) -> Result<(), Failure> {
+        let mut all: Vec<Origin> = records.iter().map(|record| record.origin).collect();
+        all.sort_unstable();
         if let Some(unsent) = &task.unsent {
             records.retain(|record| unsent.contains(&record.origin));
         }
+
         let failures = self.send_runs(endpoint, &records, memory).await;
-        task.unsent = Some(failures.keys().map(|position| records[*position].origin).collect());
+        task.unsent = Some(Unsent::new(&all, failures.keys().map(|position| records[*position].origin)));
 
         let was_evicted = failures.values().any(|failure| failure.code == Code::Evicted);
         task.attempts += u32::from(!was_evicted);
@@ -257,7 +260,7 @@ impl Attempt<'_> {
             self.firehose.buckets.put(&self.current.s3.bucket, object).await?;
             add(&self.stats.failed_records, rejected.len());
             task.gave_up = Some(Failure::clone(last));
-            task.unsent = Some(retried.iter().map(|(position, _)| records[*position].origin).collect());
+            task.unsent = Some(Unsent::new(&all, retried.iter().map(|(position, _)| records[*position].origin)));
         }
 
         match retried.first() {

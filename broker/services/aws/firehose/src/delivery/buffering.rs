@@ -1,15 +1,19 @@
 //! Cuts a sequence of records into buffers. Only offsets are kept, because the log holds the records.
 
 use std::borrow::Borrow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, Range};
 use crate::memory::{Memory, Pool};
-use crate::record::Record;
+use crate::record::{Processed, Record};
 
 /// A delivery holds a buffer's records, their encoding and its compressed form.
 pub const COPIES: usize = 3;
+
+/// Dynamic partitions per buffer: AWS's default quota of active partitions.
+pub const MAX_PARTITIONS: usize = 500;
 
 /// A buffer is full once it reaches either.
 #[derive(Debug, Clone, Copy)]
@@ -82,6 +86,49 @@ impl Cutter {
             self.full.push(std::mem::take(&mut self.open));
             self.data_bytes = 0;
             self.last.clear();
+        }
+    }
+}
+
+/// The dynamic partitions of a [`Cutter`]'s open buffer.
+#[derive(Default)]
+pub struct Partitions {
+    keys: HashSet<Vec<String>>,
+    /// The first and the last arrival, in ms since 1970.
+    arrivals: Option<(i64, i64)>,
+    /// The number of full buffers before this one.
+    buffer: usize,
+}
+
+impl Partitions {
+    pub fn keys_of(processed: &Processed) -> Option<Vec<String>> {
+        match processed {
+            Processed::Ok(_, keys) if !keys.is_empty() => Some(keys.clone()),
+            _ => None,
+        }
+    }
+
+    /// Closes the buffer before a record that would exceed the limit, if the records span more than `interval`. Without a
+    /// backlog they would not have shared a buffer.
+    pub fn add(&mut self, keys: Vec<String>, arrival: i64, interval: Duration, cutter: &mut Cutter) {
+        if self.buffer != cutter.full.len() {
+            *self = Partitions { buffer: cutter.full.len(), ..Partitions::default() };
+        }
+
+        let (first, last) = self.arrivals.unwrap_or((arrival, arrival));
+        let first = first.min(arrival);
+        let last = last.max(arrival);
+        self.arrivals = Some((first, last));
+
+        if self.keys.len() < MAX_PARTITIONS {
+            self.keys.insert(keys);
+        } else if !self.keys.contains(&keys) && Duration::from_millis(last.abs_diff(first)) > interval {
+            cutter.close();
+            *self = Partitions {
+                keys: HashSet::from([keys]),
+                arrivals: Some((arrival, arrival)),
+                buffer: cutter.full.len(),
+            };
         }
     }
 }

@@ -9,4 +9,5 @@ mod scanner;
 mod scheduling;
 pub mod source;
 mod staging;
+mod unsent;
 mod worker;

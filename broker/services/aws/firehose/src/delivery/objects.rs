@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use millrace_delivery::buckets::Object;
 use millrace_delivery::failure::Failure;
 
+use super::buffering::MAX_PARTITIONS;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::format::layout::Naming;
 use crate::format::parquet::PlannedColumns;
 use crate::record::{Processed, Record};
-
-/// Dynamic partitions per buffer: AWS's default quota of active partitions.
-const MAX_PARTITIONS: usize = 500;
 
 #[derive(Default)]
 pub struct Output {

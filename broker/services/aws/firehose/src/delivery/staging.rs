@@ -18,8 +18,9 @@ use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_records::BatchBuilder;
 use prost::Message;
+use tokio::sync::watch;
 
-use super::buffering::{Cutter, Limits};
+use super::buffering::{Cutter, Limits, Partitions};
 use super::event_source::StreamEvents;
 use super::source::{RangeReader, source_of};
 use crate::config::pipeline::{Pipeline, Target};
@@ -106,18 +107,21 @@ struct Stager<'a> {
     /// Unpacked records for the next step, and their weight.
     input: (Vec<Record>, usize),
     lambda_failure: Option<Failure>,
+    retried: &'a watch::Sender<Option<Failure>>,
+    partitions: Partitions,
     /// Only for Parquet, in a cluster with a registry.
     decoding: Option<Decoding>,
 }
 
 /// `None` if the records can be delivered from the source. Also returns the last failure of a Lambda invocation or a
-/// schema whose records became error records.
+/// schema whose records became error records. `retried` gets the failed invocations that are repeated.
 pub async fn stage(
     firehose: &Firehose,
     stream: &DeliveryStream,
     pipeline: &Arc<Pipeline>,
     buffers: &[Buffer],
     stats: &Stats,
+    retried: &watch::Sender<Option<Failure>>,
 ) -> Result<Option<(Staged, Option<Failure>)>, Failure> {
     let conversion = if let Target::S3(conversion) = &pipeline.target { conversion.as_ref() } else { None };
     let image = firehose.cluster.image();
@@ -151,11 +155,22 @@ pub async fn stage(
     };
     let memory = firehose.memory.reserve(stream, pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
 
-    let (cutter, input, lambda_failure) = Default::default();
     let events = StreamEvents::new(&image, stream);
     let inlines_ids = decoding.is_some() && decodes_source(&pipeline.processors);
-    let mut stager =
-        Stager { firehose, stats, memory, events, pipeline, topic, cutter, input, lambda_failure, decoding };
+    let mut stager = Stager {
+        firehose,
+        stats,
+        memory,
+        events,
+        pipeline,
+        topic,
+        cutter: Cutter::default(),
+        input: (Vec::new(), 0),
+        lambda_failure: None,
+        retried,
+        partitions: Partitions::default(),
+        decoding,
+    };
     let mut reader = RangeReader::new(&source, buffers);
     while let Some(mut stored) = reader.next().await? {
         if inlines_ids {
@@ -266,7 +281,7 @@ impl Stager<'_> {
         };
 
         let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes)
-            .map(|run| function.transform(&self.firehose.functions, &self.events, run))
+            .map(|run| function.transform(&self.firehose.functions, &self.events, run, self.retried))
             .collect();
         let responses = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect();
         let results: Vec<_> = self.memory.wait_for(responses, &self.stats.is_lambda_slow).await?;
@@ -327,7 +342,10 @@ impl Stager<'_> {
     }
 
     async fn append(&mut self, processed: Vec<Processed>) -> Result<(), Failure> {
+        let keys: Vec<_> = processed.iter().map(Partitions::keys_of).collect();
+        let mut keys = keys.into_iter();
         let records: Vec<_> = processed.into_iter().map(encode).collect();
+
         // With some room, the output of one source buffer usually stays one buffer.
         let limits = Limits::of(self.pipeline, &self.firehose.memory);
         let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, added_bytes: 0, ..limits };
@@ -348,6 +366,9 @@ impl Stager<'_> {
             });
             let first = append.await?;
             for (record, offset) in run.iter().zip(first.offset..) {
+                if let Some(keys) = keys.next().flatten() {
+                    self.partitions.add(keys, record.origin.arrival, self.pipeline.buffer_interval, &mut self.cutter);
+                }
                 self.cutter.add(
                     Range { partition: 0, from: offset, to: offset + 1, epoch: first.epoch },
                     [record],

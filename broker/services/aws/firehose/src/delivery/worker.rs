@@ -1,5 +1,6 @@
 //! Runs one delivery stream on its owner: scan, plan, deliver, commit.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -11,6 +12,7 @@ use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::load;
 use millrace_tasks::Backoff;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::attempt::{Attempt, Tasks};
@@ -193,7 +195,28 @@ impl Worker {
             Target::S3(Some(conversion)) => conversion.fetch_schema(&self.firehose.outbound).await?,
             _ => None,
         };
-        let (staged, failure) = stage(&self.firehose, stream, pipeline, &self.due, &self.stats).await?.unzip();
+
+        let firehose = self.firehose.clone();
+        let stats = self.stats.clone();
+        let due = self.due.clone();
+        let (retried, mut retries) = watch::channel(None);
+        let mut staging = pin!(stage(&firehose, stream, pipeline, &due, &stats, &retried));
+
+        // A function's retries can take half an hour, so they are reported, and an update ends them.
+        let (staged, failure) = loop {
+            tokio::select! {
+                staged = &mut staging => break staged?.unzip(),
+                Ok(()) = retries.changed() => {}
+            }
+
+            let failure = retries.borrow_and_update().clone();
+            if let Some(failure) = &failure {
+                self.report(failure).await?;
+            }
+            if self.configuration()?.stream.version != stream.version {
+                return Ok(());
+            }
+        };
         self.setback = failure.flatten().or(self.setback.take());
 
         self.progress.plan = Some(Plan {

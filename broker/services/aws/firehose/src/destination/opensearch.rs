@@ -201,7 +201,7 @@ impl OpenSearch {
             match status {
                 // A conflict means that an earlier attempt stored the document.
                 200..300 | 409 => {}
-                400 => failed.push((index, Failure::permanent(status.to_string(), error))),
+                400 if !concerns_index(&error) => failed.push((index, Failure::permanent(status.to_string(), error))),
                 _ => failed.push((index, Failure::new(status.to_string(), error))),
             }
         }
@@ -232,6 +232,18 @@ impl OpenSearch {
             )),
             _ => Err(Failure::new("OS.ServiceException", format!("the cluster returned {}", response.summary()))),
         }
+    }
+}
+
+/// Whether an error with status 400 is about a state of the index that an operator can change, and not about the document.
+fn concerns_index(error: &Value) -> bool {
+    let reason = error["reason"].as_str().unwrap_or_default();
+    match error["type"].as_str() {
+        Some("index_closed_exception" | "validation_exception") => true,
+        Some("illegal_argument_exception") => {
+            ["no write index", "Validation Failed"].iter().any(|it| reason.starts_with(it))
+        }
+        _ => false,
     }
 }
 

@@ -13,6 +13,7 @@ use millrace_tasks::Backoff;
 use reqwest::Url;
 use serde::Deserialize;
 use serde_json::Value;
+use tokio::sync::watch;
 
 use super::lambda_event::{EventSource, event};
 use super::parameters::Parameters;
@@ -88,19 +89,22 @@ impl Lambda {
         Ok(self.function.url(settings).ok_or("a Lambda processor requires the broker setting aws.lambda.endpoint")?)
     }
 
-    /// One result for each record, and the failure of the whole invocation if it failed on every attempt.
+    /// One result for each record, and the failure of the whole invocation if it failed on every attempt. `retried`
+    /// gets the failures before that.
     pub async fn transform(
         &self,
         invoker: &Invoker,
         source: &dyn EventSource,
         records: &[Record],
+        retried: &watch::Sender<Option<Failure>>,
     ) -> (Vec<Transformed>, Option<Failure>) {
         let mut attempts = 1;
         let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         let output = loop {
             match self.invoke(invoker, source, records).await {
                 Err(failure) if failure.retriable && attempts <= self.retries => {
-                    tokio::time::sleep(backoff.next_delay()).await
+                    retried.send_replace(Some(failure));
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
                 output => break output,
             }

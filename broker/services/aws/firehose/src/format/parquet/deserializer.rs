@@ -6,11 +6,10 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jaq_json::Val;
-use jiff::ZonedDateTime;
 use jiff::civil::{Date, Time};
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::fmt::temporal::Pieces;
-use jiff::tz::Offset;
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use millrace_aws_model::firehose;
 
 use super::schema::{Fields, Type};
@@ -277,14 +276,18 @@ fn real<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T> {
 
 /// Microseconds since 1970. A `Timestamp` ends before 9999-12-31, which tables use for an open end.
 fn parse_iso(text: &str) -> Option<i64> {
-    let pieces = Pieces::parse(text).ok()?;
-    let offset = pieces.to_numeric_offset();
-    if offset.is_none() && pieces.time_zone_annotation().is_some() {
-        return Some(text.parse::<ZonedDateTime>().ok()?.timestamp().as_microsecond());
-    }
-
+    // A date may have a `Z` without a time.
+    let pieces = Pieces::parse(text).ok().or_else(|| Pieces::parse(text.strip_suffix('Z')?).ok())?;
     let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::MIN));
-    let ahead = offset.unwrap_or(Offset::UTC).duration_since(Offset::UTC);
+
+    let offset = match pieces.to_numeric_offset() {
+        Some(offset) => offset,
+        None => match pieces.to_time_zone().ok()?.unwrap_or(TimeZone::UTC).to_ambiguous_timestamp(local).offset() {
+            AmbiguousOffset::Unambiguous { offset } => offset,
+            AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. } => before,
+        },
+    };
+    let ahead = offset.duration_since(Offset::UTC);
     (local.duration_since(EPOCH.into()) - ahead).as_micros().try_into().ok()
 }
 
@@ -383,7 +386,12 @@ mod tests {
             ("9999-12-31T23:59:59+05:00", 253_402_282_799),
             ("9999-12-31T00:00:00-01:00", 253_402_218_000),
             ("2024-01-01T10:00:00[Europe/Paris]", 1_704_099_600),
+            ("2024-03-31T02:30:00[Europe/Paris]", 1_711_848_600),
+            ("2024-10-27T02:30:00[Europe/Paris]", 1_729_989_000),
+            ("9999-12-31T23:59:59[Europe/Paris]", 253_402_297_199),
+            ("2024-01-01T10:00:00+01:00[No/Such_Zone]", 1_704_099_600),
             ("2024-01-01", 1_704_067_200),
+            ("2024-01-01Z", 1_704_067_200),
         ] {
             assert_eq!(parse_iso(text), Some(seconds * 1_000_000), "{text}");
         }
