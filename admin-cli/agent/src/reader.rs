@@ -282,13 +282,12 @@ fn check_header(tail: &mut Tail, cursor: &mut Cursor, data: &[u8], following: Fo
         Some(_) if line.is_none() && following != Following::Nothing => return Ok(false),
         Some(earlier) if line != Some(earlier) => {
             let path = tail.path.display();
-            log(&format!("{path} starts with another line than before its truncation, so no header is skipped"));
+            log(&format!("{path} does not start with its earlier header after a truncation, so no line is skipped"));
             cursor.header_lines = 0;
         }
-        _ => {}
+        Some(_) => {}
+        None => tail.position.first_line = line,
     }
-
-    tail.position.first_line = line;
     Ok(true)
 }
 

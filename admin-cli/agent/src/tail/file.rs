@@ -10,10 +10,9 @@ use crc_fast::crc32_iscsi;
 use memchr::{memchr_iter, memmem, memrchr};
 
 use super::content::Content;
-use super::links::Target;
 use super::listing::{Listed, Naming};
 use super::padding::{MIN_HOLE, Padding, end_of_data};
-use super::position::{Cursor, Position, Stamp, State, WINDOW};
+use super::position::{Cursor, Position, Stamp, State, Target, WINDOW};
 use crate::split::Following;
 
 /// copytruncate's copy lacks the lines that were written while it was synced, and those may have been read.
@@ -138,11 +137,6 @@ impl Tail {
     pub fn idle(&self) -> Duration {
         let idle = self.seen.map_or(Duration::ZERO, |(stamp, since)| stamp.age().max(since.elapsed()));
         self.padding_moved.map_or(idle, |moved| idle.min(moved.elapsed()))
-    }
-
-    /// Whether this process has seen no change for [`CLOSE_AFTER`].
-    pub fn is_quiet(&self) -> bool {
-        self.seen.is_some_and(|(_, since)| since.elapsed() > CLOSE_AFTER)
     }
 
     pub fn is_lost(&self) -> bool {

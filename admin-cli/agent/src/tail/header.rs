@@ -10,7 +10,7 @@ use super::content::Content;
 use super::file::{Presence, Tail};
 use super::links::is_rotated_form;
 use super::listing::Listed;
-use super::names::adds_number;
+use super::names::possible_live_names;
 use super::position::{Change, Position, WINDOW};
 
 /// The checksum of the first line of `start`, or of its first [`WINDOW`] bytes. `None` while that is incomplete.
@@ -29,6 +29,15 @@ struct Truncation {
     position: Position,
 }
 
+impl Truncation {
+    fn may_have_copy(&self, file: &Listed) -> bool {
+        let name = file.path.file_name().unwrap_or_default().to_string_lossy();
+        let is_numbered = possible_live_names(&name).any(|live| file.path.with_file_name(live) == self.path);
+        let is_rotated = file.rotated && is_rotated_form(&file.path, &self.path, self.position.target.as_ref());
+        (is_numbered || is_rotated) && file.stamp.modified_ns >= self.position.written_ns()
+    }
+}
+
 impl Truncations {
     pub fn of(files: &[Tail]) -> Truncations {
         let truncated =
@@ -44,12 +53,7 @@ impl Truncations {
             return Ok(own.position.first_line);
         }
 
-        let is_source = |it: &&mut Truncation| {
-            let is_named_as_copy =
-                adds_number(&it.path, &file.path) || file.rotated && is_rotated_form(&file.path, &it.path);
-            is_named_as_copy && file.stamp.modified_ns >= it.position.written_ns()
-        };
-        let Some(source) = self.0.iter_mut().rfind(is_source) else { return Ok(None) };
+        let Some(source) = self.0.iter_mut().rfind(|it| it.may_have_copy(file)) else { return Ok(None) };
 
         let line = source.position.first_line;
         if line.is_none() {

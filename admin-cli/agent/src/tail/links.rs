@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
-
 use super::names::may_rotate_to;
+use super::position::{Target, nanos};
 
 /// Linux has the same limit.
 const MAX_LINK_DEPTH: usize = 40;
 
-/// A link and the file that it points to, or once did. The checkpoint file stores this type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Target {
-    pub link: PathBuf,
-    pub path: PathBuf,
-}
-
 impl Target {
-    pub fn of(link: &Path) -> Option<Target> {
-        Some(Target { link: link.to_owned(), path: target_of(link)? })
+    /// `known_ns` returns the `linked_ns` that earlier scans found for a path.
+    pub fn of(link: &Path, known_ns: impl FnOnce(&Path) -> Option<u64>) -> Option<Target> {
+        let path = target_of(link)?;
+        let changed_ns = nanos(fs::symlink_metadata(link).and_then(|link| link.modified()));
+
+        // A later link in the chain can move while this one stays. A rotation of a known target is no move.
+        let created_ns = || nanos(fs::metadata(link).and_then(|file| file.created()));
+        let known_ns = known_ns(&path).filter(|known_ns| *known_ns >= changed_ns);
+        let linked_ns = known_ns.unwrap_or_else(|| changed_ns.max(created_ns()));
+        Some(Target { link: link.to_owned(), path, linked_ns })
     }
 
     /// JSON cannot store other paths.
@@ -51,8 +51,9 @@ pub fn target_of(link: &Path) -> Option<PathBuf> {
     Some(fs::canonicalize(path.parent()?).ok()?.join(path.file_name()?))
 }
 
-/// Rotation gives a linked file a name after its target.
-pub fn is_rotated_form(path: &Path, source: &Path) -> bool {
+/// Rotation gives a linked file a name after its target. Positions of earlier releases have no `target`.
+pub fn is_rotated_form(path: &Path, source: &Path, target: Option<&Target>) -> bool {
+    let target = || target.map(|target| target.path.clone()).or_else(|| target_of(source));
     let is_form_of_target = |target: PathBuf| target.parent() == path.parent() && may_rotate_to(&target, path);
-    may_rotate_to(source, path) || target_of(source).is_some_and(is_form_of_target)
+    may_rotate_to(source, path) || target().is_some_and(is_form_of_target)
 }

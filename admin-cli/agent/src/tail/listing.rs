@@ -7,12 +7,12 @@ use std::{fmt, fs, io};
 use glob::{MatchOptions, Pattern};
 
 use super::former_targets::{self, Followed};
-use super::links::{self, Target};
+use super::links;
 use super::names::{
-    before_archiving, before_rotation, first_generation, live_names, numbered_stem, possible_live_names, without_day,
+    before_archiving, before_rotation, generation_scheme, live_names, numbered_stem, possible_live_names, without_day,
     without_numbers,
 };
-use super::position::{Identity, Stamp};
+use super::position::{Identity, Stamp, Target};
 
 const UNSUPPORTED_EXTENSIONS: [&str; 6] = ["bz2", "lz4", "xz", "z", "zip", "zst"];
 const MAX_ALTERNATIVES: usize = 256;
@@ -102,7 +102,8 @@ impl FilePattern {
                 // If the link changes in between, the next scan must find a former target, so this comes first.
                 let is_link = entry.file_type().is_ok_and(|kind| kind.is_symlink());
                 let is_matching_link = is_link && is_own && self.matches(&entry.file_name().to_string_lossy());
-                let target = is_matching_link.then(|| Target::of(&path)).flatten();
+                let known_ns = |target: &Path| Some(self.targets.get(&path)?.get(target)?.linked_ns);
+                let target = is_matching_link.then(|| Target::of(&path, known_ns)).flatten();
                 targets.extend(target.clone());
 
                 match self.examine(&path, is_own) {
@@ -147,7 +148,7 @@ impl FilePattern {
 
             for found in former_targets::find(present, followed, failed) {
                 let naming = if found.is_certain { Naming::FormerTarget } else { Naming::PossibleTarget };
-                let target = Some(Target { link: present.link.clone(), path: found.target });
+                let target = Some(found.target);
                 match Listed::linked(&found.path, naming, &present.link) {
                     Ok(file) => files.extend(file.map(|file| Listed { target, ..file })),
                     Err(error) => failed(&found.path, error),
@@ -169,6 +170,10 @@ impl FilePattern {
     /// What the files of one rotation scheme have in common. The numbers of an archive directory, such as `2025-01`,
     /// do not count. Those of a matching directory do, because its siblings belong to other programs.
     pub fn scheme(&self, path: &Path) -> PathBuf {
+        if let Some(generations) = self.generations(path) {
+            return generations;
+        }
+
         let scheme = without_numbers(path);
         let Some(directory) = path.parent().filter(|directory| !self.is_own(directory)) else { return scheme };
 
@@ -179,6 +184,12 @@ impl FilePattern {
         without_numbers(directory).join(name)
     }
 
+    /// The scheme of a later generation beside a matching file.
+    fn generations(&self, path: &Path) -> Option<PathBuf> {
+        let scheme = generation_scheme(&path.file_name()?.to_string_lossy(), |live| self.matches(live))?;
+        self.is_own(path.parent()?).then(|| path.with_file_name(scheme))
+    }
+
     /// A scheme has no numbers, but those of the pattern tell `tenant1.log` from `tenant2.log`.
     fn is_learned(&self, path: &Path, name: &str) -> bool {
         if self.schemes.is_empty() {
@@ -187,9 +198,8 @@ impl FilePattern {
 
         let scheme = self.scheme(path);
         let keeps_stem = || self.stems.is_empty() || self.stems.iter().any(|stem| stem.matches(&format!("{name} ")));
-        let is_own = || path.parent().is_some_and(|directory| self.is_own(directory));
-        let is_later_generation = || first_generation(name).is_some_and(|live| self.matches(&live)) && is_own();
-        self.schemes.contains(&scheme) && (scheme.ends_with(ALL_ROTATED) || keeps_stem() || is_later_generation())
+        self.schemes.contains(&scheme)
+            && (scheme.ends_with(ALL_ROTATED) || keeps_stem() || self.generations(path).is_some())
     }
 
     fn is_own(&self, directory: &Path) -> bool {

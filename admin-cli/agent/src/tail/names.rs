@@ -9,6 +9,8 @@ use regex::Regex;
 /// The digits of `YYYYMMDD`.
 const DATE_DIGITS: usize = 8;
 
+pub static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]+").expect("the pattern is valid"));
+
 /// A month or a day, or seconds since 1970.
 const DATE_START: &str = r"((19|20)\d\d[._-]?[01]\d|\d\d[._-]\d\d[._-]\d\d|\d{10})";
 
@@ -67,10 +69,13 @@ fn before_any_rotation(name: &str, with_counters: bool) -> impl Iterator<Item = 
     before_rotation(plain).map(str::to_owned).into_iter().chain(before_archiving(plain, with_counters))
 }
 
-/// The name with 0 as its last number. `java.util.logging` writes to `app.0.log`, and renames that to `app.1.log`.
-pub fn first_generation(name: &str) -> Option<String> {
-    let (start, end) = name.split_at(name.rfind(|c: char| c.is_ascii_digit())? + 1);
-    Some(format!("{}0{end}", start.trim_end_matches(|c: char| c.is_ascii_digit())))
+/// If `name` is a live name with one 0 raised, it has `#` for that number. `java.util.logging` renames `app.0.log` to
+/// `app.1.log`.
+pub fn generation_scheme(name: &str, is_live: impl Fn(&str) -> bool) -> Option<String> {
+    NUMBER.find_iter(name).filter(|number| number.as_str() != "0").find_map(|number| {
+        let with = |replacement| format!("{}{replacement}{}", &name[..number.start()], &name[number.end()..]);
+        is_live(&with('0')).then(|| with('#'))
+    })
 }
 
 /// What the files of one dated log have in common: the name without its day, rotation number and `.gz`. `None` for a name

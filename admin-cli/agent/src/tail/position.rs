@@ -2,12 +2,11 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crc_fast::crc32_iscsi;
 use serde::{Deserialize, Serialize};
-
-use super::links::Target;
 
 /// The bytes that each of a cursor's two checksums covers.
 pub const WINDOW: u64 = 1024;
@@ -54,7 +53,7 @@ fn elapsed_since(time_ns: u64) -> Duration {
     (UNIX_EPOCH + Duration::from_nanos(time_ns)).elapsed().unwrap_or_default()
 }
 
-fn nanos(time: std::io::Result<SystemTime>) -> u64 {
+pub fn nanos(time: std::io::Result<SystemTime>) -> u64 {
     time.ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).map_or(0, |since| since.as_nanos() as u64)
 }
 
@@ -115,6 +114,15 @@ impl Cursor {
     }
 }
 
+/// A link and the file that it points to, or once did.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    pub link: PathBuf,
+    pub path: PathBuf,
+    /// When the link began to point to the file. 0 if no scan has seen that.
+    pub linked_ns: u64,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// The file's latest name.
@@ -138,7 +146,7 @@ pub struct Position {
     /// The link through which the file was found, and the name that the file had as its target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
-    /// In a flow that skips headers, the checksum of the first line. At offset 0, that of the content before a truncation.
+    /// In a flow that skips headers, the checksum of the first line. A truncation does not change it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_line: Option<u32>,
 }

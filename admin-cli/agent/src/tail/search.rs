@@ -7,7 +7,7 @@ use std::{fs, io};
 use super::content::Content;
 use super::file::{Presence, Tail};
 use super::listing::Listed;
-use super::names::{adds_number, first_generation, live_names, possible_live_names};
+use super::names::{adds_number, generation_scheme, live_names, possible_live_names};
 use super::position::{Identity, Position, Stamp, WINDOW};
 
 const MAX_CANDIDATES: usize = 100_000;
@@ -27,7 +27,7 @@ pub fn candidates(directory: &Path, listed: &[Listed]) -> Vec<PathBuf> {
 pub fn find<'a>(tail: &Tail, candidates: &'a [PathBuf]) -> Option<&'a PathBuf> {
     candidates.iter().find(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if path.parent() == tail.path.parent() && first_generation(&name).is_some_and(|live| live == tail.name()) {
+        if path.parent() == tail.path.parent() && generation_scheme(&name, |live| live == tail.name()).is_some() {
             return fs::metadata(path).is_ok_and(|metadata| Identity::of(&metadata) == tail.position.identity);
         }
 

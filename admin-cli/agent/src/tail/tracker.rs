@@ -7,7 +7,7 @@ use std::{fs, io};
 
 use super::content::Content;
 use super::copying::is_recent_copy;
-use super::file::{Presence, Tail, cursor_at_end};
+use super::file::{CLOSE_AFTER, Presence, Tail, cursor_at_end};
 use super::former_targets::Followed;
 use super::header::Truncations;
 use super::links::is_rotated_form;
@@ -132,13 +132,14 @@ impl Tracker {
         listed
     }
 
-    /// By link. A former target is listed until it is finished and quiet.
+    /// By link.
     fn followed_targets(&self) -> BTreeMap<PathBuf, Followed> {
         let mut links = BTreeMap::<_, Followed>::new();
-        for tail in self.files.iter().filter(|tail| !(tail.is_finished() && tail.is_quiet())) {
-            if let Some(target) = &tail.position.target {
-                let written_ns = links.entry(target.link.clone()).or_default().entry(target.path.clone()).or_default();
-                *written_ns = tail.position.written_ns().max(*written_ns);
+        for position in self.files.iter().map(|tail| &tail.position) {
+            if let Some(target) = &position.target {
+                let times = links.entry(target.link.clone()).or_default().entry(target.path.clone()).or_default();
+                times.linked_ns = target.linked_ns.max(times.linked_ns);
+                times.written_ns = position.written_ns().max(times.written_ns);
             }
         }
         links
@@ -240,7 +241,8 @@ impl Tracker {
 
             let name = tail.name();
             let is_rotated = tail.position.learned || name.ends_with(".gz") || before_rotation(&name).is_some();
-            let is_live = self.pattern.matches(&name) && !is_rotated;
+            let is_former_target = tail.position.target.as_ref().is_some_and(|target| target.link != tail.path);
+            let is_live = self.pattern.matches(&name) && !is_rotated && !is_former_target;
             if (is_live || tail.position.finished.is_none()) && !self.failures.contains_key(&tail.path) {
                 tail.position.disappeared = true;
                 self.disappeared.push(tail.path.clone());
@@ -437,15 +439,10 @@ impl Tracker {
 
     fn retire(&mut self) {
         self.files.retain_mut(|tail| {
-            let quiet = tail.is_quiet();
+            let quiet = tail.seen.is_some_and(|(_, since)| since.elapsed() > CLOSE_AFTER);
             match tail.presence {
                 Presence::Listed if quiet => tail.close(),
-                Presence::Unlisted if quiet && tail.is_finished() => {
-                    // A former target is expected to leave the listing.
-                    let target = tail.position.target.take();
-                    tail.position.disappeared |= target.is_some_and(|target| target.link != tail.path);
-                    tail.lose(false);
-                }
+                Presence::Unlisted if quiet && tail.is_finished() => tail.lose(false),
                 Presence::Lost { .. }
                     if tail.position.lost_for() > FORGET_AFTER || tail.position.cursor.offset == 0 =>
                 {
@@ -474,7 +471,8 @@ fn is_named_as_copy(file: &Listed, source: &Tail) -> bool {
     let old = source.position.identity;
     let new = file.identity;
     let other_device = Identity { device: new.device, ..old } == new;
-    old != new && (other_device || file.rotated && is_rotated_form(&file.path, &source.path))
+    old != new
+        && (other_device || file.rotated && is_rotated_form(&file.path, &source.path, source.position.target.as_ref()))
 }
 
 fn identities(directory: &Path) -> HashMap<Identity, PathBuf> {

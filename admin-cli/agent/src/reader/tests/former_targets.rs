@@ -118,5 +118,111 @@ fn a_link_to_another_log_finishes_the_first_but_not_its_successors() {
         scene.rename("blue/a/out", "blue/a/out.1");
         write(&scene, "blue/a/out", "unlinked\n");
         assert_eq!(scene.read(), "2\n3\n");
+
+        scene.rename("green/a/out", "green/a/out.1");
+        write(&scene, "green/a/out", "4\n");
+        assert_eq!(scene.read(), "4\n");
+    }
+}
+
+#[test]
+fn each_move_is_compared_with_the_last_target() {
+    for mut scene in scenes("app.log", "") {
+        for names in [&["web.log"][..], &["08/web-22.log"], &["09/web-19.log"], &["09/web-20.log", "09/web-22.log"]] {
+            names.iter().for_each(|name| start(&scene, name, &format!("{name}\n")));
+            assert_eq!(scene.read(), names.join("\n") + "\n");
+        }
+    }
+}
+
+#[test]
+fn idle_targets_keep_their_positions() {
+    let [mut scene, _] = scenes("app.log", "");
+    let idle = |scene: &mut Scene| {
+        for (_, since) in scene.reader.tracker.files.iter_mut().filter_map(|tail| tail.seen.as_mut()) {
+            *since = since.checked_sub(Duration::from_secs(31)).unwrap();
+        }
+    };
+
+    start(&scene, "web-1.log", "1\n");
+    assert_eq!(scene.read(), "1\n");
+    idle(&mut scene);
+    start(&scene, "web-2.log", "2\n");
+    start(&scene, "web-3.log", "3\n");
+    assert_eq!(scene.read(), "2\n3\n");
+
+    idle(&mut scene);
+    assert_eq!(scene.read() + &scene.read(), "");
+    assert!(scene.reader.tracker.files.iter().all(|tail| tail.presence == Presence::Listed));
+
+    start(&scene, "web-1.log", "4\n");
+    assert_eq!(scene.read(), "4\n");
+    assert_eq!(scene.reader.metrics.count(Problem::Disappeared), 0);
+}
+
+#[test]
+fn the_copies_of_a_former_target_continue_it() {
+    for mut scene in scenes("app.log", r#""skipHeaderLines": 1"#) {
+        start(&scene, "web-1.log", "id\n1\n");
+        assert_eq!(scene.read(), "1\n");
+
+        scene.append("web-1.log", "2\n");
+        scene.copy("web-1.log", "web-1.log.2");
+        scene.wait_for_tick();
+        scene.replace_content("web-1.log", "3\n");
+        start(&scene, "web-2.log", "id\n");
+        scene.wait_for_tick();
+        scene.copy("web-1.log", "web-1.log.1");
+        scene.replace_content("web-1.log", "");
+        assert_eq!(scene.read(), "2\n3\n");
+    }
+}
+
+#[test]
+fn passed_files_that_differ_in_text_are_reported() {
+    for names in
+        [["Mon.log", "Tue.log", "Wed.log"], ["a-1f.log", "a-c2.log", "a-9e.log"], ["a.log", "a_1.log", "a_2.log"]]
+    {
+        let [mut scene, _] = scenes("app.log", "");
+        start(&scene, names[0], "1\n");
+        assert_eq!(scene.read(), "1\n");
+
+        start(&scene, names[1], "2\n");
+        start(&scene, names[2], "3\n");
+        assert_eq!(scene.read(), "3\n");
+        assert_eq!(scene.reader.metrics.count(Problem::PossibleCopy), 1, "{names:?}");
+    }
+}
+
+#[test]
+fn a_compressed_file_outside_the_move_is_not_sent() {
+    for names in [["22", "23", "00"], ["5000", "900", "901"], ["1", "2", "3"]] {
+        let [other, first, second] = names.map(|number| format!("web-{number}.log"));
+        for mut scene in scenes("app.log", "") {
+            write(&scene, &other, "other\n");
+            start(&scene, &first, "1\n");
+            assert_eq!(scene.read(), "1\n");
+
+            start(&scene, &second, "2\n");
+            write(&scene, &other, "");
+            File::open(scene.path(&other)).unwrap().set_modified(SystemTime::now()).unwrap();
+            scene.compress(&other);
+            scene.remove(&other);
+            assert_eq!(scene.read(), "2\n", "{other}");
+        }
+    }
+}
+
+#[test]
+fn the_former_targets_of_another_link_are_not_sent() {
+    for mut scene in scenes("app.log", "") {
+        start(&scene, "web-100.log", "1\n");
+        assert_eq!(scene.read(), "1\n");
+
+        write(&scene, "web-150.log", "other\n");
+        write(&scene, "web-160.log", "other\n");
+        std::os::unix::fs::symlink("web-160.log", scene.path("other.log")).unwrap();
+        start(&scene, "web-200.log", "2\n");
+        assert_eq!(scene.read(), "2\n");
     }
 }

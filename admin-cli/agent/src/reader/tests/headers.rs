@@ -82,3 +82,25 @@ fn a_new_file_may_have_another_header() {
         }
     }
 }
+
+#[test]
+fn a_row_never_becomes_the_header() {
+    for mut scene in scenes("log", SKIP) {
+        for (content, rows) in [(HEADER, ""), ("a\n1\n", "a\n1\n"), ("a\n2\n", "a\n2\n"), ("id\n--\n3\n", "3\n")] {
+            scene.replace_content("log", content);
+            assert_eq!(scene.read(), rows);
+        }
+    }
+}
+
+#[test]
+fn an_empty_file_does_not_take_the_header_of_another_log() {
+    for mut scene in scenes("*.csv", SKIP) {
+        scene.append("orders.csv", "");
+        assert_eq!(scene.read(), "");
+        scene.append("orders_eu1.csv", "other\n--\n1\n");
+        assert_eq!(scene.read(), "1\n");
+        scene.append("orders.csv", &format!("{HEADER}2\n"));
+        assert_eq!(scene.read(), "2\n");
+    }
+}

@@ -87,8 +87,8 @@ fn a_file_that_may_be_a_copy_or_another_log_is_reported() {
 /// `java.util.logging` rotates like this.
 #[test]
 fn later_generations_of_a_log_are_sent_but_not_other_instances() {
-    for name in ["app@.#.log", "app@.log.#", "java@-#.txt"] {
-        let own = |generation: u32| name.replace('@', "1").replace('#', &generation.to_string());
+    for name in ["app@.#.log", "app@.log.#", "java@-#.txt", "app.#.@.log", "app#-808@.log"] {
+        let own = |generation: u32| name.replace('@', "0").replace('#', &generation.to_string());
         for mut scene in scenes(&own(0), "") {
             scene.append(&own(0), "0\n");
             assert_eq!(scene.read(), "0\n");
@@ -97,7 +97,7 @@ fn later_generations_of_a_log_are_sent_but_not_other_instances() {
                 scene.wait_for_tick();
                 scene.append(&own(0), &format!("{number}\n"));
                 (0..number).rev().for_each(|generation| scene.rename(&own(generation), &own(generation + 1)));
-                scene.append(&name.replace('@', "2").replace('#', &number.to_string()), "other\n");
+                scene.append(&name.replace('@', "1").replace('#', &(number - 1).to_string()), "other\n");
             }
             scene.append(&own(0), "4\n");
             assert_eq!(scene.read(), "1\n2\n3\n4\n", "{name}");
