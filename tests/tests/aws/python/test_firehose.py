@@ -294,6 +294,17 @@ def test_a_backlog_does_not_exceed_the_partition_limit():
     assert sorted(json.loads(line)["k"] for line in lines(objects("backlog", "data/"))) == list(range(600))
 
 
+def test_full_buffers_of_a_backlog_keep_their_own_partition_limit():
+    deploy("shrink", lambda data: {"metadata": {"partitionKeys": {"k": data.decode().strip()}}})
+    assert millrace("topic", "create", "shrunk").returncode == 0
+    kcat("-P", "-t", "shrunk", stdin="".join(f"{key:5250}\n" for key in range(600)))
+
+    steps = processors(Lambda=function("shrink"), **NEWLINES) | partitioned("!{partitionKeyFromLambda:k}/")
+    source = kafka_source("shrunk", ReadFromTimestamp=datetime(2020, 1, 1, tzinfo=UTC))
+    create("shrunk", source, **steps, BufferingHints={"SizeInMBs": 1, "IntervalInSeconds": 300})
+    settle("shrunk", 600)
+
+
 def test_a_stream_source_is_deaggregated_across_a_split():
     kinesis.create_stream(StreamName="clicks", ShardCount=1)
     kinesis.put_record(StreamName="clicks", PartitionKey="k", Data=b"before")

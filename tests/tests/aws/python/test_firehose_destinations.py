@@ -257,6 +257,33 @@ def test_a_request_that_is_too_large_for_opensearch_is_split():
     assert [error["errorCode"] for error in errors(objects("halves")).values()] == ["OS.RequestTooLarge"]
 
 
+def test_a_request_whose_response_is_too_large_is_split():
+    def bulk(request):
+        refused = {"status": 400, "error": {"type": "mapper_parsing_exception", "reason": "x" * 6_000_000}}
+        documents = map(json.loads, request.body.splitlines()[1::2])
+        return 200, {"items": [{"create": {"status": 201} if valid["ok"] else refused} for valid in documents]}
+
+    routes["/domain/_bulk"] = bulk
+    domain = "arn:aws:es:eu-west-1:000000000000:domain/logs"
+    create("quotes", "Amazonopensearchservice", RoleARN=ROLE, DomainARN=domain, IndexName="i", BufferingHints=AT_ONCE)
+    put("quotes", [{"ok": ok} for ok in (True, False) * 3])
+    settle("quotes", 3, 3)
+
+
+def test_an_update_to_s3_keeps_the_retries_of_a_due_buffer():
+    statuses = [503]
+    requests = endpoint("/former", lambda: statuses[-1])
+    create_http("former", f"{STAND_IN}/former")
+    put("former", [b"due"])
+    wait_for("the error", lambda: last_error("former"))
+
+    update("former", ExtendedS3DestinationUpdate=s3("former"))
+    before = len(requests)
+    wait_for("retries", lambda: len(requests) >= before + 2)
+    statuses.append(200)
+    settle("former", 1)
+
+
 statements = []
 
 

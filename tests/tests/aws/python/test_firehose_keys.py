@@ -6,7 +6,7 @@ import json
 import re
 import zlib
 
-from test_firehose_support import create, errors, last_error, partitioned, processors, put, routes, settle
+from test_firehose_support import create, errors, last_error, partitioned, processors, put, routes, settle, update
 from test_support import wait_for
 
 QUERY = processors(MetadataExtraction={"MetadataExtractionQuery": "{k: .k}", "JsonParsingEngine": "JQ-1.6"})
@@ -51,6 +51,32 @@ def test_a_key_that_the_server_also_refuses_escaped_is_hashed():
     folders = deliver("minio", minio_refuses, keys, "XMinioInvalidResourceName")
     shapes = [re.sub("[0-9a-f]{32}", "HASH", folders[key]) for key in keys]
     assert shapes == ["logs/HASH", "logs/HASH", "logs/a/HASH", "logs/HASH"], folders
+
+
+def test_an_object_reaches_only_one_of_several_buckets():
+    stored = {}
+
+    def serve(bucket, accepted):
+        def store(request):
+            key = request.path.removeprefix(f"/s3/{bucket}/")
+            if request.command == "PUT" and key.startswith(accepted):
+                stored[bucket, key] = json.loads(request.body)["k"]
+            return (200, b"", ("etag", '"1"')) if (bucket, key) in stored else (403, b"")
+
+        routes[f"/s3/{bucket}/"] = store
+
+    buckets = {"first": "a/", "second": ("a/", "b/"), "third": ("a/", "b/", "c/"), "fourth": ""}
+    for bucket, accepted in buckets.items():
+        serve(bucket, accepted)
+    create("first", **QUERY, **partitioned("!{partitionKeyFromQuery:k}/"))
+    put("first", [{"k": key} for key in "abcd"])
+
+    for count, bucket in enumerate(list(buckets)[1:], 1):
+        wait_for("an object and an error", lambda count=count: len(stored) >= count and last_error("first"))
+        update("first", ExtendedS3DestinationUpdate={"BucketARN": f"arn:aws:s3:::{bucket}"})
+
+    settle("first", 4)
+    assert sorted(stored.values()) == list("abcd"), stored
 
 
 def test_a_kms_key_must_be_confirmed():

@@ -76,13 +76,19 @@ def test_children_wait_for_a_parent_that_fails():
 def test_concurrent_calls_map_a_source_to_a_function_once():
     stream("raced")
     clients = [client("lambda", node) for node in (1, 2, 3) * 4]
+    barrier = threading.Barrier(len(clients))
+
+    def send_together(**_):
+        barrier.wait()
+
+    for through in clients:
+        through.list_event_source_mappings()
+        through.meta.events.register("before-send", send_together)
 
     def race(call):
         """Returns the results of the calls that did not conflict."""
-        barrier = threading.Barrier(len(clients))
 
         def attempt(index):
-            barrier.wait()
             try:
                 return call(index, clients[index])
             except clients[index].exceptions.ResourceConflictException:
@@ -97,7 +103,7 @@ def test_concurrent_calls_map_a_source_to_a_function_once():
     assert (len(same), len(distinct), len(updated)) == (1, len(clients), 1)
 
     for uuid in same + distinct:
-        clients[0].delete_event_source_mapping(UUID=uuid)
+        client("lambda").delete_event_source_mapping(UUID=uuid)
 
 
 def test_firehose_reads_parents_before_children():

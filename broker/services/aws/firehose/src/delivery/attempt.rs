@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use millrace_client::admin::status_text::PARTITIONED_OBJECT;
-use millrace_delivery::buckets::Object;
+use millrace_delivery::buckets::{Bucket, Object};
 use millrace_delivery::failure::{Code, Failure, blocking};
 use millrace_delivery::tenure::Tenure;
 use millrace_delivery::topic::Topic;
@@ -190,7 +190,7 @@ impl Attempt<'_> {
         Ok(records)
     }
 
-    /// Stores an object in the current bucket, unless an earlier attempt stored it in the planned one. Returns its URL.
+    /// Stores an object in the current bucket, unless an earlier attempt stored it in another. Returns its URL.
     async fn store(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
         let mut stored = self.store_once(planned, current, object).await;
         if let Err(failure) = &mut stored
@@ -202,10 +202,19 @@ impl Attempt<'_> {
     }
 
     async fn store_once(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
-        if self.is_retry && self.firehose.buckets.contains(&planned.bucket, &object.key).await? {
-            return Ok(object_url(planned, &object));
+        if self.is_retry {
+            let others = self.plan.later_buckets.iter().filter(|bucket| bucket.name != current.bucket.name);
+            let others = others.map(|it| Bucket { name: it.name.clone(), kms_key_arn: it.kms_key_arn.clone() });
+            let earlier: Vec<Bucket> = std::iter::once(planned.bucket.clone()).chain(others).collect();
+
+            for bucket in &earlier {
+                if self.firehose.buckets.contains(bucket, &object.key).await? {
+                    return Ok(object_url(bucket, &object));
+                }
+            }
         }
-        let url = object_url(current, &object);
+
+        let url = object_url(&current.bucket, &object);
         self.firehose.buckets.put(&current.bucket, object).await.map(|()| url)
     }
 
@@ -215,7 +224,9 @@ impl Attempt<'_> {
     }
 
     fn is_out_of_time(&self, task: &Task) -> bool {
-        task.first_failure.is_some_and(|first| first.elapsed() >= self.current.retry_duration)
+        // After an update to S3, the plan still goes to its own destination.
+        let pipeline = if matches!(self.current.target, Target::S3(_)) { &**self.planned } else { self.current };
+        task.first_failure.is_some_and(|first| first.elapsed() >= pipeline.retry_duration)
     }
 
     async fn send(
@@ -329,6 +340,6 @@ impl Attempt<'_> {
     }
 }
 
-fn object_url(layout: &Layout, object: &Object) -> String {
-    format!("s3://{}/{}", layout.bucket.name, object.key)
+fn object_url(bucket: &Bucket, object: &Object) -> String {
+    format!("s3://{}/{}", bucket.name, object.key)
 }

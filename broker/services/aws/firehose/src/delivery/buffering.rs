@@ -91,8 +91,9 @@ impl Cutter {
 }
 
 /// The dynamic partitions of a [`Cutter`]'s open buffer.
-#[derive(Default)]
 pub struct Partitions {
+    /// Records that arrive within this time share a buffer even without a backlog. `None` if there certainly is one.
+    interval: Option<Duration>,
     keys: HashSet<Vec<String>>,
     /// The first and the last arrival, in ms since 1970.
     arrivals: Option<(i64, i64)>,
@@ -101,6 +102,11 @@ pub struct Partitions {
 }
 
 impl Partitions {
+    /// `sources` is the number of source buffers.
+    pub fn new(sources: usize, interval: Duration) -> Partitions {
+        Partitions { interval: (sources == 1).then_some(interval), keys: HashSet::new(), arrivals: None, buffer: 0 }
+    }
+
     pub fn keys_of(processed: &Processed) -> Option<Vec<String>> {
         match processed {
             Processed::Ok(_, keys) if !keys.is_empty() => Some(keys.clone()),
@@ -108,27 +114,26 @@ impl Partitions {
         }
     }
 
-    /// Closes the buffer before a record that would exceed the limit, if the records span more than `interval`. Without a
-    /// backlog they would not have shared a buffer.
-    pub fn add(&mut self, keys: Vec<String>, arrival: i64, interval: Duration, cutter: &mut Cutter) {
-        if self.buffer != cutter.full.len() {
-            *self = Partitions { buffer: cutter.full.len(), ..Partitions::default() };
+    /// In a backlog, closes the buffer before a record that would exceed the limit.
+    pub fn add(&mut self, keys: Vec<String>, arrival: i64, cutter: &mut Cutter) {
+        let (first, last) = self.arrivals.unwrap_or((arrival, arrival));
+        let mut arrivals = (first.min(arrival), last.max(arrival));
+        let span = Duration::from_millis(arrivals.1.abs_diff(arrivals.0));
+
+        let is_full = self.buffer == cutter.full.len() && self.keys.len() == MAX_PARTITIONS;
+        if is_full && !self.keys.contains(&keys) && self.interval.is_none_or(|interval| span > interval) {
+            cutter.close();
         }
 
-        let (first, last) = self.arrivals.unwrap_or((arrival, arrival));
-        let first = first.min(arrival);
-        let last = last.max(arrival);
-        self.arrivals = Some((first, last));
+        if self.buffer != cutter.full.len() {
+            self.buffer = cutter.full.len();
+            self.keys.clear();
+            arrivals = (arrival, arrival);
+        }
 
+        self.arrivals = Some(arrivals);
         if self.keys.len() < MAX_PARTITIONS {
             self.keys.insert(keys);
-        } else if !self.keys.contains(&keys) && Duration::from_millis(last.abs_diff(first)) > interval {
-            cutter.close();
-            *self = Partitions {
-                keys: HashSet::from([keys]),
-                arrivals: Some((arrival, arrival)),
-                buffer: cutter.full.len(),
-            };
         }
     }
 }

@@ -168,7 +168,7 @@ pub async fn stage(
         input: (Vec::new(), 0),
         lambda_failure: None,
         retried,
-        partitions: Partitions::default(),
+        partitions: Partitions::new(buffers.len(), pipeline.buffer_interval),
         decoding,
     };
     let mut reader = RangeReader::new(&source, buffers);
@@ -367,7 +367,7 @@ impl Stager<'_> {
             let first = append.await?;
             for (record, offset) in run.iter().zip(first.offset..) {
                 if let Some(keys) = keys.next().flatten() {
-                    self.partitions.add(keys, record.origin.arrival, self.pipeline.buffer_interval, &mut self.cutter);
+                    self.partitions.add(keys, record.origin.arrival, &mut self.cutter);
                 }
                 self.cutter.add(
                     Range { partition: 0, from: offset, to: offset + 1, epoch: first.epoch },

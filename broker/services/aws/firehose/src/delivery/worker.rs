@@ -11,6 +11,7 @@ use millrace_delivery::failure::{Code, Failure, LastError};
 use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::load;
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_tasks::Backoff;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -22,7 +23,9 @@ use super::scanner::Scanner;
 use super::source::{check_bucket, source_of, trim, truncate};
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
-use crate::documents::{Buffer, DeliveryStream, Plan, Progress, STREAMS, SourceKind, Staged};
+use crate::documents::{
+    Buffer, DeliveryStream, LATER_BUCKETS, LaterBucket, Plan, Progress, STREAMS, SourceKind, Staged,
+};
 use crate::record::now_ms;
 use crate::service::Firehose;
 use crate::stats::{Stats, add};
@@ -201,18 +204,24 @@ impl Worker {
         let due = self.due.clone();
         let (retried, mut retries) = watch::channel(None);
         let mut staging = pin!(stage(&firehose, stream, pipeline, &due, &stats, &retried));
+        let mut images = firehose.cluster.images();
+        let mut has_failed = false;
 
         // A function's retries can take half an hour, so they are reported, and an update ends them.
         let (staged, failure) = loop {
             tokio::select! {
+                biased;
+                Ok(()) = images.changed(), if has_failed => {}
+                Ok(()) = retries.changed() => {
+                    has_failed = true;
+                    let failure = retries.borrow_and_update().clone();
+                    if let Some(failure) = &failure {
+                        self.report(failure).await?;
+                    }
+                }
                 staged = &mut staging => break staged?.unzip(),
-                Ok(()) = retries.changed() => {}
             }
 
-            let failure = retries.borrow_and_update().clone();
-            if let Some(failure) = &failure {
-                self.report(failure).await?;
-            }
             if self.configuration()?.stream.version != stream.version {
                 return Ok(());
             }
@@ -226,6 +235,7 @@ impl Worker {
             source: std::mem::take(&mut self.due),
             staged,
             schema,
+            later_buckets: Vec::new(),
         });
 
         self.tasks = Tasks::new();
@@ -243,6 +253,9 @@ impl Worker {
 
         let planned =
             if plan.version == stream.version { pipeline.clone() } else { Arc::new(self.planned(plan, stream)?) };
+        self.note_buckets(&planned, pipeline).await?;
+
+        let Some(plan) = &self.progress.plan else { return Ok(()) };
         let is_retry = std::mem::replace(&mut self.is_retry, true);
         let firehose = &*self.firehose;
         let stats = &*self.stats;
@@ -255,6 +268,24 @@ impl Worker {
             tokio::join!(attempt.run(&mut self.tasks), self.scanner.scan_ahead(firehose, stream, limits));
         delivered?;
         self.commit(stream).await
+    }
+
+    /// Stores the buckets that an update has named. After another update, a retry must look for objects there too.
+    async fn note_buckets(&mut self, planned: &Pipeline, current: &Pipeline) -> Result<(), Stop> {
+        let is_enabled = self.firehose.cluster.image().level(MILLRACE_VERSION) >= LATER_BUCKETS;
+        let Some(plan) = self.progress.plan.as_mut().filter(|_| is_enabled) else { return Ok(()) };
+        let known = plan.later_buckets.len();
+
+        let backups = planned.backup.as_ref().zip(current.backup.as_ref());
+        for (planned, current) in backups.into_iter().chain([(&planned.s3, &current.s3)]) {
+            let bucket =
+                LaterBucket { name: current.bucket.name.clone(), kms_key_arn: current.bucket.kms_key_arn.clone() };
+            if bucket.name != planned.bucket.name && !plan.later_buckets.contains(&bucket) {
+                plan.later_buckets.push(bucket);
+            }
+        }
+
+        if plan.later_buckets.len() > known { self.save().await } else { Ok(()) }
     }
 
     /// The pipeline of a plan that an update has overtaken. Its master key may be gone, but the current version's

@@ -23,6 +23,8 @@ use crate::time_pattern::{TimePattern, zoned};
 const TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 const TOO_LARGE: &str = "OS.RequestTooLarge";
+/// Errors quote the values of the documents.
+const RESPONSE_TOO_LARGE: &str = "OS.ResponseTooLarge";
 
 #[derive(Serialize)]
 struct Action<'a> {
@@ -135,7 +137,7 @@ impl OpenSearch {
         }
     }
 
-    /// Halves the requests for as long as the cluster refuses their size.
+    /// Halves the requests for as long as the cluster refuses their size, or the responses are too large.
     pub async fn send(
         &self,
         outbound: &Outbound,
@@ -149,8 +151,8 @@ impl OpenSearch {
         while let Some((first, part)) = parts.pop() {
             match self.send_once(outbound, stream_id, part).await {
                 Ok(rejected) => failed.extend(rejected.into_iter().map(|(index, failure)| (first + index, failure))),
-                Err(failure) if failure.code == TOO_LARGE.into() && part.len() == 1 => failed.push((first, failure)),
-                Err(failure) if failure.code == TOO_LARGE.into() => {
+                Err(failure) if is_too_large(&failure) && part.len() == 1 => failed.push((first, failure)),
+                Err(failure) if is_too_large(&failure) => {
                     let (front, back) = part.split_at(part.len() / 2);
                     parts.extend([(first + front.len(), back), (first, front)]);
                 }
@@ -233,6 +235,10 @@ impl OpenSearch {
             _ => Err(Failure::new("OS.ServiceException", format!("the cluster returned {}", response.summary()))),
         }
     }
+}
+
+fn is_too_large(failure: &Failure) -> bool {
+    failure.code == TOO_LARGE.into() || failure.code == RESPONSE_TOO_LARGE.into()
 }
 
 /// Whether an error with status 400 is about a state of the index that an operator can change, and not about the document.

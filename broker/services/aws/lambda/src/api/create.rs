@@ -68,7 +68,10 @@ async fn insert(lambda: &Lambda, mapping: &Mapping, progress: &Progress) -> Resu
     for _ in 0..MAX_CONFLICTS {
         check_unique(&image, mapping)?;
         let progress = put(&format!("{PROGRESS}{uuid}"), ABSENT, progress)?;
-        match lambda.cluster.alter(vec![store(&image, mapping, ABSENT)?, progress, uniqueness(&image)?]).await {
+        let mut changes = vec![store(&image, mapping, ABSENT)?, progress];
+        changes.extend(uniqueness(&image)?);
+
+        match lambda.cluster.alter(changes).await {
             Err(ClusterError::Conflict) => image = lambda.cluster.current_image().await,
             result => return result.map_err(translated),
         }

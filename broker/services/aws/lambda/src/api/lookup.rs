@@ -7,9 +7,10 @@ use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_security::{Operation, ResourceKind};
 
-use crate::documents::{MAPPINGS, Mapping, UNIQUENESS};
+use crate::documents::{MAPPINGS, Mapping, UNIQUENESS, UNIQUENESS_LEVEL};
 use crate::service::Lambda;
 
 const MAX_MAPPINGS: usize = 1000;
@@ -89,9 +90,13 @@ pub fn store(image: &Image, mapping: &Mapping, version: u64) -> Result<DocumentC
 
 /// A change that fails if another mapping was created or got another function since `image`. Two concurrent calls could
 /// otherwise both find that they are unique.
-pub fn uniqueness(image: &Image) -> Result<DocumentChange, Error> {
+pub fn uniqueness(image: &Image) -> Result<Option<DocumentChange>, Error> {
+    if image.level(MILLRACE_VERSION) < UNIQUENESS_LEVEL {
+        return Ok(None);
+    }
+
     let version = image.documents().get(UNIQUENESS).map_or(ABSENT, |document| document.version);
-    put(UNIQUENESS, version, &Empty {}).map_err(translated)
+    put(UNIQUENESS, version, &Empty {}).map(Some).map_err(translated)
 }
 
 /// Stores the changed mapping, and starts again after a conflict.
@@ -109,7 +114,7 @@ pub async fn modify(
 
         let mut changes = vec![store(&image, &mapping, version)?];
         if mapping.configuration.function_arn != function {
-            changes.push(uniqueness(&image)?);
+            changes.extend(uniqueness(&image)?);
         }
 
         match lambda.cluster.alter(changes).await {

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jaq_json::Val;
-use jiff::civil::{Date, Time};
+use jiff::civil::{Date, DateTime, Time};
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
@@ -234,7 +234,7 @@ impl Deserializer {
             }
             Type::Binary => Datum::Bytes(STANDARD.decode(text).ok()?),
             Type::Date => {
-                Datum::Int32((text.parse::<Date>().ok()?.duration_since(EPOCH).as_secs() / SECONDS_PER_DAY) as i32)
+                Datum::Int32((parse_pieces(text)?.date().duration_since(EPOCH).as_secs() / SECONDS_PER_DAY) as i32)
             }
             Type::Timestamp => Datum::Int64(self.microseconds(text)?),
             Type::Unknown | Type::String | Type::List(_) | Type::Map(_) | Type::Struct(_) => return None,
@@ -274,10 +274,19 @@ fn real<T: FromStr + Into<f64> + Copy>(text: &str) -> Option<T> {
     (number.into().is_finite() || !text.contains(|it: char| it.is_ascii_digit())).then_some(number)
 }
 
-/// Microseconds since 1970. A `Timestamp` ends before 9999-12-31, which tables use for an open end.
+/// A date may have a `Z` without a time.
+fn parse_pieces(text: &str) -> Option<Pieces<'_>> {
+    Pieces::parse(text).ok().or_else(|| Pieces::parse(text.strip_suffix('Z')?).ok())
+}
+
+/// In microseconds. A `Timestamp` ends before 9999-12-31, which tables use for an open end.
+fn since_epoch(local: DateTime, offset: Offset) -> Option<i64> {
+    (local.duration_since(EPOCH.into()) - offset.duration_since(Offset::UTC)).as_micros().try_into().ok()
+}
+
+/// Microseconds since 1970.
 fn parse_iso(text: &str) -> Option<i64> {
-    // A date may have a `Z` without a time.
-    let pieces = Pieces::parse(text).ok().or_else(|| Pieces::parse(text.strip_suffix('Z')?).ok())?;
+    let pieces = parse_pieces(text)?;
     let local = pieces.date().to_datetime(pieces.time().unwrap_or(Time::MIN));
 
     let offset = match pieces.to_numeric_offset() {
@@ -287,8 +296,7 @@ fn parse_iso(text: &str) -> Option<i64> {
             AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. } => before,
         },
     };
-    let ahead = offset.duration_since(Offset::UTC);
-    (local.duration_since(EPOCH.into()) - ahead).as_micros().try_into().ok()
+    since_epoch(local, offset)
 }
 
 /// Microseconds since 1970. As in Joda-Time, a format may omit the year, the month and the day.
@@ -300,8 +308,7 @@ fn parse_time(format: &str, text: &str) -> Option<i64> {
         time.set_day(time.day().or(Some(1))).ok()?;
     }
 
-    let instant = time.offset().unwrap_or(Offset::UTC).to_timestamp(time.to_datetime().ok()?);
-    Some(instant.ok()?.as_microsecond())
+    since_epoch(time.to_datetime().ok()?, time.offset().unwrap_or(Offset::UTC))
 }
 
 /// The bytes of a two's complement number with this many decimal digits.
@@ -394,6 +401,17 @@ mod tests {
             ("2024-01-01Z", 1_704_067_200),
         ] {
             assert_eq!(parse_iso(text), Some(seconds * 1_000_000), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_format_reads_the_last_day_and_a_date_column_reads_a_time_in_utc() {
+        assert_eq!(parse_time("%Y%m%d", "99991231"), Some(253_402_214_400_000_000));
+
+        let schema = Type::parse("struct<d:date>").unwrap();
+        for text in ["1970-01-03", "1970-01-03Z", "1970-01-03T10:00:00Z", "1970-01-03T23:00:00-05:00"] {
+            let rows = Deserializer::default().rows(&schema, json!({"d": text}).to_string().as_bytes()).unwrap();
+            assert_eq!(rows, [Datum::Struct(vec![Datum::Int32(2)])], "{text}");
         }
     }
 
