@@ -146,7 +146,7 @@ impl Reader {
         }
 
         for (copy, live) in self.tracker.possible_copies.drain(..) {
-            let remedy = "if it is, add its name to filePattern";
+            let remedy = "if it has, add its name to filePattern";
             let message = || {
                 format!("{} is not sent, but may have earlier lines of {}; {remedy}", copy.display(), live.display())
             };

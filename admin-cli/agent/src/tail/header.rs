@@ -16,7 +16,7 @@ use super::position::{Change, Position, WINDOW};
 /// The checksum of the first line of `start`, or of its first [`WINDOW`] bytes. `None` while that is incomplete.
 pub fn first_line(start: &[u8]) -> Option<u32> {
     let window = start.get(..WINDOW as usize);
-    let line = memchr(b'\n', window.unwrap_or(start)).map(|end| &start[..end]);
+    let line = memchr(b'\n', window.unwrap_or(start)).map(|end| start[..end].trim_ascii_end());
     line.or(window).map(crc32_iscsi)
 }
 

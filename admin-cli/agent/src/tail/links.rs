@@ -11,16 +11,14 @@ use super::position::{Target, nanos};
 const MAX_LINK_DEPTH: usize = 40;
 
 impl Target {
-    /// `known_ns` returns the `linked_ns` that earlier scans found for a path.
-    pub fn of(link: &Path, known_ns: impl FnOnce(&Path) -> Option<u64>) -> Option<Target> {
+    /// As if the link had moved to its target since `unlinked_ns`.
+    pub fn of(link: &Path, unlinked_ns: u64) -> Option<Target> {
         let path = target_of(link)?;
-        let changed_ns = nanos(fs::symlink_metadata(link).and_then(|link| link.modified()));
 
-        // A later link in the chain can move while this one stays. A rotation of a known target is no move.
-        let created_ns = || nanos(fs::metadata(link).and_then(|file| file.created()));
-        let known_ns = known_ns(&path).filter(|known_ns| *known_ns >= changed_ns);
-        let linked_ns = known_ns.unwrap_or_else(|| changed_ns.max(created_ns()));
-        Some(Target { link: link.to_owned(), path, linked_ns })
+        // A later link in the chain can move while this one stays.
+        let changed_ns = nanos(fs::symlink_metadata(link).and_then(|link| link.modified()));
+        let created_ns = nanos(fs::metadata(link).and_then(|file| file.created()));
+        Some(Target { link: link.to_owned(), path, linked_ns: changed_ns.max(created_ns), unlinked_ns })
     }
 
     /// JSON cannot store other paths.

@@ -30,6 +30,8 @@ pub struct FilePattern {
     pub schemes: BTreeSet<PathBuf>,
     /// By link.
     pub targets: BTreeMap<PathBuf, Followed>,
+    /// A time before the last scan that left no file out. 0 until there is one.
+    pub scanned_ns: u64,
 }
 
 /// Why a file belongs to the flow.
@@ -75,7 +77,14 @@ impl FilePattern {
         let names = alternatives(&name.to_string_lossy())?;
         let stems = names.iter().map(|name| numbered_stem(name)).collect::<Option<_>>().unwrap_or_default();
         let names: Result<_, _> = names.iter().map(|name| Pattern::new(name).map_err(|error| error.msg)).collect();
-        Ok(FilePattern { names: names?, stems, absolute, schemes: BTreeSet::new(), targets: BTreeMap::new() })
+        Ok(FilePattern {
+            names: names?,
+            stems,
+            absolute,
+            schemes: BTreeSet::new(),
+            targets: BTreeMap::new(),
+            scanned_ns: 0,
+        })
     }
 
     /// Lists each regular file once, oldest first. Omits the paths in `exclude`.
@@ -102,8 +111,8 @@ impl FilePattern {
                 // If the link changes in between, the next scan must find a former target, so this comes first.
                 let is_link = entry.file_type().is_ok_and(|kind| kind.is_symlink());
                 let is_matching_link = is_link && is_own && self.matches(&entry.file_name().to_string_lossy());
-                let known_ns = |target: &Path| Some(self.targets.get(&path)?.get(target)?.linked_ns);
-                let target = is_matching_link.then(|| Target::of(&path, known_ns)).flatten();
+                let target = is_matching_link.then(|| Target::of(&path, self.scanned_ns)).flatten();
+                let target = target.map(|target| former_targets::with_known_times(target, self.targets.get(&path)));
                 targets.extend(target.clone());
 
                 match self.examine(&path, is_own) {
@@ -143,16 +152,11 @@ impl FilePattern {
 
     fn list_former_targets(&self, targets: &[Target], failed: &mut impl FnMut(&Path, io::Error)) -> Vec<Listed> {
         let mut files = Vec::new();
-        for present in targets {
-            let Some(followed) = self.targets.get(&present.link) else { continue };
-
-            for found in former_targets::find(present, followed, failed) {
-                let naming = if found.is_certain { Naming::FormerTarget } else { Naming::PossibleTarget };
-                let target = Some(found.target);
-                match Listed::linked(&found.path, naming, &present.link) {
-                    Ok(file) => files.extend(file.map(|file| Listed { target, ..file })),
-                    Err(error) => failed(&found.path, error),
-                }
+        for found in former_targets::find(targets, &self.targets, failed) {
+            let naming = if found.is_certain { Naming::FormerTarget } else { Naming::PossibleTarget };
+            match Listed::linked(&found.path, naming, &found.target.link) {
+                Ok(file) => files.extend(file.map(|file| Listed { target: Some(found.target), ..file })),
+                Err(error) => failed(&found.path, error),
             }
         }
         files

@@ -2,7 +2,7 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crc_fast::crc32_iscsi;
@@ -121,6 +121,8 @@ pub struct Target {
     pub path: PathBuf,
     /// When the link began to point to the file. 0 if no scan has seen that.
     pub linked_ns: u64,
+    /// A time before that at which the link still had its last known target. 0 if the agent was not running.
+    pub unlinked_ns: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -156,6 +158,11 @@ impl Position {
     pub fn written_ns(&self) -> u64 {
         let first_ns = self.identity.created_ns.max(self.first_modified_ns.unwrap_or(0));
         self.finished.map_or(first_ns, |stamp| stamp.modified_ns)
+    }
+
+    /// Whether a link no longer has this content, because the link has moved or its target was rotated.
+    pub fn is_former_target(&self) -> bool {
+        self.target.as_ref().is_some_and(|target| target.link != Path::new(&self.path))
     }
 
     pub fn mark_lost(&mut self) {

@@ -2,24 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 use std::{fs, io};
 
 use super::content::Content;
 use super::copying::is_recent_copy;
 use super::file::{CLOSE_AFTER, Presence, Tail, cursor_at_end};
-use super::former_targets::Followed;
+use super::former_targets;
 use super::header::Truncations;
 use super::links::is_rotated_form;
 use super::listing::{FilePattern, Listed, Naming};
 use super::names::before_rotation;
-use super::position::{Change, Cursor, Identity, Position, State, WINDOW};
+use super::position::{Change, Cursor, Identity, Position, State, WINDOW, nanos};
 use super::search;
 
 /// How long a position outlives its file.
 const FORGET_AFTER: Duration = Duration::from_secs(600);
 /// The pause after a file could not be read.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// How long a new file may exist before its link does. File times are also coarse.
+const LINK_DELAY: Duration = Duration::from_millis(100);
 const MAX_OPEN_FILES: usize = 32;
 
 /// Where a file that has no position starts.
@@ -112,15 +114,20 @@ impl Tracker {
     }
 
     pub fn scan(&mut self, initial: Initial) {
+        let started = SystemTime::now() - LINK_DELAY;
         let listed = self.list();
         self.scan_listing(listed, initial);
+
+        if !self.postponed && self.failures.is_empty() {
+            self.pattern.scanned_ns = nanos(Ok(started));
+        }
     }
 
     pub fn list(&mut self) -> Vec<Listed> {
         let learned =
             self.files.iter().filter(|tail| tail.position.learned).map(|tail| self.pattern.scheme(&tail.path));
         self.pattern.schemes = learned.chain(self.schemes_since_ns.keys().cloned()).collect();
-        self.pattern.targets = self.followed_targets();
+        self.pattern.targets = former_targets::followed(self.files.iter().map(|tail| &tail.position));
 
         let listed = self.pattern.list_except(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)));
         let (possible, listed) = listed.into_iter().partition(|file| file.naming == Naming::PossibleTarget);
@@ -130,19 +137,6 @@ impl Tracker {
         let earlier = self.earlier_patterns.iter().flat_map(|pattern| pattern.list_except(&self.exclude, |_, _| {}));
         self.earlier_files = earlier.map(|file| file.identity).collect();
         listed
-    }
-
-    /// By link.
-    fn followed_targets(&self) -> BTreeMap<PathBuf, Followed> {
-        let mut links = BTreeMap::<_, Followed>::new();
-        for position in self.files.iter().map(|tail| &tail.position) {
-            if let Some(target) = &position.target {
-                let times = links.entry(target.link.clone()).or_default().entry(target.path.clone()).or_default();
-                times.linked_ns = target.linked_ns.max(times.linked_ns);
-                times.written_ns = position.written_ns().max(times.written_ns);
-            }
-        }
-        links
     }
 
     fn report_possible_targets(&mut self, possible: Vec<Listed>) {
@@ -241,8 +235,7 @@ impl Tracker {
 
             let name = tail.name();
             let is_rotated = tail.position.learned || name.ends_with(".gz") || before_rotation(&name).is_some();
-            let is_former_target = tail.position.target.as_ref().is_some_and(|target| target.link != tail.path);
-            let is_live = self.pattern.matches(&name) && !is_rotated && !is_former_target;
+            let is_live = self.pattern.matches(&name) && !is_rotated && !tail.position.is_former_target();
             if (is_live || tail.position.finished.is_none()) && !self.failures.contains_key(&tail.path) {
                 tail.position.disappeared = true;
                 self.disappeared.push(tail.path.clone());
@@ -342,7 +335,9 @@ impl Tracker {
         for index in missing {
             let tail = &mut self.files[*index];
             let restored = tail.is_lost() && !tail.searched;
-            if tail.content.is_none() && (tail.presence == Presence::Listed || restored) {
+            // A link can have more former targets than the process may open.
+            let is_done = tail.position.is_former_target() && tail.position.finished.is_some();
+            if tail.content.is_none() && !is_done && (tail.presence == Presence::Listed || restored) {
                 let directory = tail.path.parent().unwrap_or(Path::new("/")).to_owned();
                 let paths = directories.entry(directory).or_insert_with_key(|directory| identities(directory));
                 let identity = tail.position.identity;
@@ -397,6 +392,7 @@ impl Tracker {
             best = best.into_iter().chain(cursor.map(|cursor| (index, cursor))).max_by_key(|(_, at)| at.offset);
         }
 
+        let first_line = if skipped { None } else { truncations.line_before(file, &mut content)? };
         let tail = if let Some((index, cursor)) = best {
             sources.retain(|source| *source != index);
             let tail = &mut self.files[index];
@@ -413,7 +409,6 @@ impl Tracker {
             };
             let path = file.path.to_string_lossy().into();
             let finished = (skipped && file.gzip).then_some(file.stamp);
-            let first_line = if skipped { None } else { truncations.line_before(file, &mut content)? };
             self.next_id = self.next_id.wrapping_add(1);
             let position = Position {
                 path,

@@ -119,6 +119,9 @@ fn a_link_to_another_log_finishes_the_first_but_not_its_successors() {
         write(&scene, "blue/a/out", "unlinked\n");
         assert_eq!(scene.read(), "2\n3\n");
 
+        write(&scene, "blue/a/out.1", "late\n");
+        assert_eq!(scene.read(), "late\n");
+
         scene.rename("green/a/out", "green/a/out.1");
         write(&scene, "green/a/out", "4\n");
         assert_eq!(scene.read(), "4\n");
@@ -129,7 +132,9 @@ fn a_link_to_another_log_finishes_the_first_but_not_its_successors() {
 fn each_move_is_compared_with_the_last_target() {
     for mut scene in scenes("app.log", "") {
         for names in [&["web.log"][..], &["08/web-22.log"], &["09/web-19.log"], &["09/web-20.log", "09/web-22.log"]] {
-            names.iter().for_each(|name| start(&scene, name, &format!("{name}\n")));
+            for name in names {
+                start(&scene, name, &format!("{name}\n"));
+            }
             assert_eq!(scene.read(), names.join("\n") + "\n");
         }
     }
@@ -225,4 +230,38 @@ fn the_former_targets_of_another_link_are_not_sent() {
         start(&scene, "web-200.log", "2\n");
         assert_eq!(scene.read(), "2\n");
     }
+}
+
+#[test]
+fn another_link_change_does_not_add_files_that_an_earlier_one_left_out() {
+    for next in ["web-200.log", "other.txt"] {
+        for mut scene in scenes("app.log", "") {
+            for name in ["web-100.log", "web-200.log"] {
+                start(&scene, name, "own\n");
+                assert_eq!(scene.read(), "own\n");
+            }
+
+            scene.rename("web-100.log", "web-100.log.1");
+            write(&scene, "web-100.log", "successor\n");
+            write(&scene, "web-300.log", "other\n");
+            start(&scene, next, "own\n");
+            assert_eq!(scene.read(), "own\n", "{next}");
+        }
+    }
+}
+
+#[test]
+fn a_file_that_a_scan_found_without_the_link_was_not_passed() {
+    let [mut scene, _] = scenes("app.log", "");
+    start(&scene, "web-100.log", "1\n");
+    assert_eq!(scene.read(), "1\n");
+
+    write(&scene, "web-150.log", "other\n");
+    (0..12).for_each(|_| scene.wait_for_tick());
+    assert_eq!(scene.read(), "");
+
+    start(&scene, "web-200.log", "2\n");
+    scene.restarts = true;
+    assert_eq!(scene.read(), "2\n");
+    assert_eq!(scene.read(), "");
 }

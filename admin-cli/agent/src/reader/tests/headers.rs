@@ -86,7 +86,7 @@ fn a_new_file_may_have_another_header() {
 #[test]
 fn a_row_never_becomes_the_header() {
     for mut scene in scenes("log", SKIP) {
-        for (content, rows) in [(HEADER, ""), ("a\n1\n", "a\n1\n"), ("a\n2\n", "a\n2\n"), ("id\n--\n3\n", "3\n")] {
+        for (content, rows) in [(HEADER, ""), ("a\n1\n", "a\n1\n"), ("a\n2\n", "a\n2\n"), ("id\r\n--\r\n3\n", "3\n")] {
             scene.replace_content("log", content);
             assert_eq!(scene.read(), rows);
         }
@@ -103,4 +103,17 @@ fn an_empty_file_does_not_take_the_header_of_another_log() {
         scene.append("orders.csv", &format!("{HEADER}2\n"));
         assert_eq!(scene.read(), "2\n");
     }
+}
+
+#[test]
+fn a_copy_supplies_the_header_that_an_earlier_release_did_not_store() {
+    let [_, mut scene] = scenes("log", SKIP);
+    scene.append("log", &format!("{HEADER}0\n"));
+    assert_eq!(scene.read(), "0\n");
+    scene.stored.values_mut().for_each(|position| position.first_line = None);
+    scene.reader.tracker = tracker(&scene.reader.flow, scene.stored.clone());
+
+    scene.copy("log", "log.1");
+    scene.replace_content("log", "1\n");
+    assert_eq!(scene.read(), "1\n");
 }
