@@ -270,20 +270,6 @@ def test_a_request_whose_response_is_too_large_is_split():
     settle("quotes", 3, 3)
 
 
-def test_an_update_to_s3_keeps_the_retries_of_a_due_buffer():
-    statuses = [503]
-    requests = endpoint("/former", lambda: statuses[-1])
-    create_http("former", f"{STAND_IN}/former")
-    put("former", [b"due"])
-    wait_for("the error", lambda: last_error("former"))
-
-    update("former", ExtendedS3DestinationUpdate=s3("former"))
-    before = len(requests)
-    wait_for("retries", lambda: len(requests) >= before + 2)
-    statuses.append(200)
-    settle("former", 1)
-
-
 statements = []
 
 

@@ -224,9 +224,7 @@ impl Attempt<'_> {
     }
 
     fn is_out_of_time(&self, task: &Task) -> bool {
-        // After an update to S3, the plan still goes to its own destination.
-        let pipeline = if matches!(self.current.target, Target::S3(_)) { &**self.planned } else { self.current };
-        task.first_failure.is_some_and(|first| first.elapsed() >= pipeline.retry_duration)
+        task.first_failure.is_some_and(|first| first.elapsed() >= self.current.retry_duration)
     }
 
     async fn send(
