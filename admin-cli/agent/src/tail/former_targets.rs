@@ -210,7 +210,8 @@ impl<'a> LinkChange<'a> {
             return None;
         }
 
-        let target = names.iter().find(|name| self.is_similar(name))?;
+        let target = names.iter().find(|name| self.is_similar(name));
+        let target = target.or_else(|| names.first().filter(|name| self.adds_counter(name)))?;
         let doubts = self.doubts(target, gzip, created_ns);
         (doubts <= 1).then(|| self.found(path, target, doubts == 0))
     }
@@ -232,16 +233,25 @@ impl<'a> LinkChange<'a> {
         own.starts_with(&to[..start]) && path.extension() == self.present.path.extension()
     }
 
+    /// Whether `path` is a target's name with more numbers at its end, as `app-20270108_001.log` is on a busy day.
+    fn adds_counter(&self, path: &Path) -> bool {
+        let own = Numbered::of(path);
+        let is_longer = (1..own.numbers.len()).contains(&self.to.numbers.len());
+        is_longer
+            && own.text.starts_with(&self.to.text[..self.to.numbers.len()])
+            && own.text.last() == self.to.text.last()
+    }
+
     /// Counts the signs that the link did not pass `target`.
     fn doubts(&self, target: &Path, gzip: bool, created_ns: u64) -> usize {
         // Some file systems have no creation times.
         let is_older = !gzip && (1..self.since_ns.max(self.present.unlinked_ns)).contains(&created_ns);
-        if self.from.text != self.to.text {
+        let own = Numbered::of(target);
+        if self.from.text != self.to.text || own.text != self.to.text {
             return 1 + usize::from(is_older || self.others().iter().any(|other| other == target));
         }
 
         // Only its name tells the age of a compressed file.
-        let own = Numbered::of(target);
         let is_out_of_order = gzip && !(self.from.numbers < own.numbers && own.numbers < self.to.numbers);
         let changes_fixed_number = !self.share_fixed_numbers(&own, &self.to);
         let fits_other_link = self.others().iter().any(|other| self.share_fixed_numbers(&own, &Numbered::of(other)));

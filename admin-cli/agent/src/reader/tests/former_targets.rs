@@ -185,9 +185,14 @@ fn the_copies_of_a_former_target_continue_it() {
 
 #[test]
 fn passed_files_that_differ_in_text_are_reported() {
-    for names in
-        [["Mon.log", "Tue.log", "Wed.log"], ["a-1f.log", "a-c2.log", "a-9e.log"], ["a.log", "a_1.log", "a_2.log"]]
-    {
+    for names in [
+        ["Mon.log", "Tue.log", "Wed.log"],
+        ["a-1f.log", "a-c2.log", "a-9e.log"],
+        ["a.log", "a_1.log", "a_2.log"],
+        ["a-20250108.log", "a-20250108_001.log", "a-20250109.log"],
+        ["a-2025-01-08.log", "a-2025-01-09.1.log", "a-2025-01-10.log"],
+        ["a7.txt", "a7-part2.txt", "a8.txt"],
+    ] {
         let [mut scene, _] = scenes("app.log", "");
         start(&scene, names[0], "1\n");
         assert_eq!(scene.read(), "1\n");
