@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
 
 use super::content::Content;
-use super::listing::Listed;
+use super::listed::Listed;
 use super::names::adds_number;
 use super::position::{Identity, WINDOW};
 

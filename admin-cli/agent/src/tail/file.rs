@@ -10,7 +10,7 @@ use crc_fast::crc32_iscsi;
 use memchr::{memchr_iter, memmem, memrchr};
 
 use super::content::Content;
-use super::listing::{Listed, Naming};
+use super::listed::{Listed, Naming};
 use super::padding::{MIN_HOLE, Padding, end_of_data};
 use super::position::{Cursor, Position, Stamp, State, Target, WINDOW};
 use crate::split::Following;

@@ -9,7 +9,7 @@ use memchr::memchr;
 use super::content::Content;
 use super::file::{Presence, Tail};
 use super::links::is_rotated_form;
-use super::listing::Listed;
+use super::listed::Listed;
 use super::names::possible_live_names;
 use super::position::{Change, Position, WINDOW};
 

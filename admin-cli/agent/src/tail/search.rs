@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use super::content::Content;
 use super::file::{Presence, Tail};
-use super::listing::Listed;
+use super::listed::Listed;
 use super::names::{adds_number, generation_scheme, live_names, possible_live_names};
 use super::position::{Identity, Position, Stamp, WINDOW};
 
