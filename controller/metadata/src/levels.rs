@@ -67,3 +67,7 @@ pub const SAVED_THROTTLES: i16 = 23;
 
 /// The [`MILLRACE_VERSION`] level at which the state of a share partition has the leader epoch of its last record.
 pub const SHARE_RECORD_EPOCHS: i16 = 24;
+/// The [`MILLRACE_VERSION`] level at which a delivery stream's plan stores the buckets of later versions.
+pub const LATER_BUCKETS: i16 = SHARE_RECORD_EPOCHS;
+/// The [`MILLRACE_VERSION`] level at which concurrent calls cannot create equal event source mappings.
+pub const UNIQUE_MAPPINGS: i16 = SHARE_RECORD_EPOCHS;

@@ -175,13 +175,10 @@ pub struct Plan {
     pub staged: Option<Staged>,
     /// The Glue table's columns, as a Hive type.
     pub schema: Option<String>,
-    /// The buckets of later versions, each stored before its first upload. From [`LATER_BUCKETS`] on.
+    /// The buckets of later versions, each stored before its first upload. From level 24 on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub later_buckets: Vec<LaterBucket>,
 }
-
-/// The `millrace.version` from which a plan has its later buckets.
-pub const LATER_BUCKETS: i16 = 24;
 
 /// A bucket that may have objects of a plan.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

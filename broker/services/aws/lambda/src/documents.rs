@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `lambda/<uuid>` | [`Mapping`] |
 //! | `lambda-progress/<uuid>` | [`Progress`] |
-//! | `lambda-uniqueness` | `{}`. Only its version is used, from [`UNIQUENESS_LEVEL`] on |
+//! | `lambda-uniqueness` | `{}`. Only its version is used, from level 24 on |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +24,6 @@ use serde::{Deserialize, Serialize};
 pub const MAPPINGS: &str = MAPPING_KEY_PREFIX;
 pub const PROGRESS: &str = MAPPING_PROGRESS_PREFIX;
 pub const UNIQUENESS: &str = "lambda-uniqueness";
-/// A level of `millrace.version`.
-pub const UNIQUENESS_LEVEL: i16 = 24;
 
 /// The group name in the ACLs of a function's mappings.
 pub fn acl_name(function: &str) -> String {

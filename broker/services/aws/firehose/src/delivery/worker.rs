@@ -11,7 +11,7 @@ use millrace_delivery::failure::{Code, Failure, LastError};
 use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
 use millrace_frontend::cluster::load;
-use millrace_metadata::features::MILLRACE_VERSION;
+use millrace_metadata::features::{LATER_BUCKETS, MILLRACE_VERSION};
 use millrace_tasks::Backoff;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -23,9 +23,7 @@ use super::scanner::Scanner;
 use super::source::{check_bucket, source_of, trim, truncate};
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
-use crate::documents::{
-    Buffer, DeliveryStream, LATER_BUCKETS, LaterBucket, Plan, Progress, STREAMS, SourceKind, Staged,
-};
+use crate::documents::{Buffer, DeliveryStream, LaterBucket, Plan, Progress, STREAMS, SourceKind, Staged};
 use crate::record::now_ms;
 use crate::service::Firehose;
 use crate::stats::{Stats, add};

@@ -7,10 +7,10 @@ use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
-use millrace_metadata::features::MILLRACE_VERSION;
+use millrace_metadata::features::{MILLRACE_VERSION, UNIQUE_MAPPINGS};
 use millrace_security::{Operation, ResourceKind};
 
-use crate::documents::{MAPPINGS, Mapping, UNIQUENESS, UNIQUENESS_LEVEL};
+use crate::documents::{MAPPINGS, Mapping, UNIQUENESS};
 use crate::service::Lambda;
 
 const MAX_MAPPINGS: usize = 1000;
@@ -91,7 +91,7 @@ pub fn store(image: &Image, mapping: &Mapping, version: u64) -> Result<DocumentC
 /// A change that fails if another mapping was created or got another function since `image`. Two concurrent calls could
 /// otherwise both find that they are unique.
 pub fn uniqueness(image: &Image) -> Result<Option<DocumentChange>, Error> {
-    if image.level(MILLRACE_VERSION) < UNIQUENESS_LEVEL {
+    if image.level(MILLRACE_VERSION) < UNIQUE_MAPPINGS {
         return Ok(None);
     }
 
