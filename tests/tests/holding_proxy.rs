@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, spawn};
@@ -22,12 +23,13 @@ pub struct Proxy {
     rule: Arc<Mutex<Option<Rule>>>,
 }
 
-/// A request that has not reached the broker.
+/// A request that has not reached the broker. If the broker stops, the sender keeps waiting, as for a host without power.
 pub struct Held {
     frame: Vec<u8>,
     sender: TcpStream,
     broker: TcpStream,
     responses: JoinHandle<()>,
+    is_held: Arc<AtomicBool>,
 }
 
 impl Proxy {
@@ -80,8 +82,9 @@ impl Held {
 
     /// Delivers the request to a sender that still waits, and relays its later requests.
     pub fn resume(mut self) -> Result<()> {
+        self.is_held.store(false, Ordering::SeqCst);
         self.broker.write_all(&self.frame)?;
-        spawn(move || forward(self.sender, self.broker));
+        spawn(move || forward(self.sender, self.broker, &self.is_held));
         Ok(())
     }
 }
@@ -92,13 +95,16 @@ fn relay(mut sender: TcpStream, broker: SocketAddr, rule: &Mutex<Option<Rule>>) 
     broker.set_nodelay(true)?;
     let from = broker.try_clone()?;
     let to = sender.try_clone()?;
-    let responses = spawn(move || forward(from, to));
+    let is_held = Arc::new(AtomicBool::new(false));
+    let flag = is_held.clone();
+    let responses = spawn(move || forward(from, to, &flag));
 
     while let Ok(frame) = read_frame(&mut sender) {
         let api = i16::from_be_bytes([frame[4], frame[5]]);
         let version = i16::from_be_bytes([frame[6], frame[7]]);
         if let Some(rule) = rule.lock().unwrap().take_if(|rule| rule.api as i16 == api && version >= rule.min_version) {
-            rule.held.send(Held { frame, sender, broker, responses }).unwrap();
+            is_held.store(true, Ordering::SeqCst);
+            rule.held.send(Held { frame, sender, broker, responses, is_held }).unwrap();
             return Ok(());
         }
         broker.write_all(&frame)?;
@@ -107,9 +113,12 @@ fn relay(mut sender: TcpStream, broker: SocketAddr, rule: &Mutex<Option<Rule>>) 
 }
 
 /// Ends with the first frame that cannot be read or written.
-fn forward(mut from: TcpStream, mut to: TcpStream) {
+fn forward(mut from: TcpStream, mut to: TcpStream, is_held: &AtomicBool) {
     while read_frame(&mut from).and_then(|frame| to.write_all(&frame)).is_ok() {}
-    let _ = to.shutdown(Shutdown::Both);
+
+    if !is_held.load(Ordering::SeqCst) {
+        let _ = to.shutdown(Shutdown::Both);
+    }
 }
 
 fn read_frame(stream: &mut TcpStream) -> io::Result<Vec<u8>> {

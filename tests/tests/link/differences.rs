@@ -4,7 +4,6 @@ use kafka_protocol::messages::{ApiKey, FetchRequest};
 
 use super::fixture::*;
 use super::*;
-use crate::holding_proxy::Proxy;
 use crate::link_kafka::writer::Writer;
 
 fn has_entry(list: &Value, kind: &str, name: &str) -> bool {
@@ -169,11 +168,7 @@ fn a_promotion_that_gives_up_names_the_busy_topic() -> Result<()> {
 
 #[test]
 fn verify_does_not_wait_at_each_empty_partition() -> Result<()> {
-    let mut source = nodes(1).prepare()?;
-    let proxy = Proxy::start(source.addr(1))?;
-    let spec = source.spec_mut(1)?;
-    *spec = spec.clone().set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.addr));
-    source.start_node(1)?;
+    let (mut source, proxy) = fixture::behind_proxy()?;
     source.create_topic("empty", 1, 1, &[])?;
 
     let mut pair = Pair { source, target: Cluster::start(&nodes(1))? };

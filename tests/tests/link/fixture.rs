@@ -9,6 +9,7 @@ use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 
 use super::*;
+use crate::holding_proxy::Proxy;
 use crate::link_kafka::clusters::copy_dir;
 use crate::link_kafka::writer::Writer;
 
@@ -52,6 +53,17 @@ pub fn with_users() -> Result<(Cluster, u16)> {
     *spec = spec.clone().set("listeners", &listeners).set("listener.security.protocol.map", protocols);
     cluster.start_node(1)?;
     Ok((cluster, port))
+}
+
+/// Starts a node that advertises a proxy's address.
+pub fn behind_proxy() -> Result<(Cluster, Proxy)> {
+    let mut cluster = nodes(1).prepare()?;
+    let proxy = Proxy::start(cluster.addr(1))?;
+
+    let spec = cluster.spec_mut(1)?;
+    *spec = spec.clone().set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.addr));
+    cluster.start_node(1)?;
+    Ok((cluster, proxy))
 }
 
 /// Commits offset 10 of `orders`, and waits for its copy.

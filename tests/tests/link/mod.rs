@@ -10,6 +10,7 @@ mod features;
 mod fixture;
 mod former_leader;
 mod groups;
+mod hanging_fetch;
 mod offsets;
 mod partial;
 mod preparation;

@@ -23,14 +23,20 @@ struct Inner {
     config: Arc<ClientConfig>,
     /// Locked while connecting, so that concurrent callers open only one connection.
     connection: Mutex<Option<Arc<Connection>>>,
+    connected_at: parking_lot::Mutex<Option<Instant>>,
     /// When a probe last timed out, and its error.
     timed_out: parking_lot::Mutex<Option<(Instant, Error)>>,
 }
 
 impl BrokerClient {
     pub(crate) fn new(broker: &Broker, config: Arc<ClientConfig>) -> BrokerClient {
-        let timed_out = parking_lot::Mutex::default();
-        BrokerClient(Arc::new(Inner { broker: broker.clone(), config, connection: Mutex::new(None), timed_out }))
+        BrokerClient(Arc::new(Inner {
+            broker: broker.clone(),
+            config,
+            connection: Mutex::new(None),
+            connected_at: parking_lot::Mutex::default(),
+            timed_out: parking_lot::Mutex::default(),
+        }))
     }
 
     pub fn broker(&self) -> &Broker {
@@ -43,6 +49,10 @@ impl BrokerClient {
             Some(error) => Err(error),
             None => self.connect().await,
         }
+    }
+
+    pub(crate) fn connected_at(&self) -> Option<Instant> {
+        *self.0.connected_at.lock()
     }
 
     pub(crate) fn recent_timeout(&self) -> Option<Error> {
@@ -81,7 +91,11 @@ impl BrokerClient {
                     Err(Error::Unreachable { servers, cause, .. }) => {
                         return Err(Error::Unreachable { servers, broker_id: Some(broker.id), cause });
                     }
-                    opened => Arc::new(opened?),
+                    Err(error) => return Err(error),
+                    Ok(opened) => {
+                        *self.0.connected_at.lock() = Some(Instant::now());
+                        Arc::new(opened)
+                    }
                 },
             };
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use millrace_wire::ClientError;
@@ -32,6 +32,7 @@ struct Inner {
     config: Arc<ClientConfig>,
     /// Serves the requests that any broker can handle.
     bootstrap: tokio::sync::Mutex<Arc<Connection>>,
+    bootstrapped_at: Mutex<Instant>,
     /// The bootstrap servers and every advertised address seen since: the candidates for a new bootstrap connection.
     addresses: Mutex<BTreeSet<String>>,
     brokers: Mutex<BTreeMap<i32, BrokerClient>>,
@@ -49,6 +50,7 @@ impl Client {
             Ok(Client(Arc::new(Inner {
                 config,
                 bootstrap: Arc::new(bootstrap).into(),
+                bootstrapped_at: Mutex::new(Instant::now()),
                 addresses: Mutex::new(servers.into_iter().collect()),
                 brokers: Mutex::default(),
                 metadata: Mutex::default(),
@@ -67,6 +69,7 @@ impl Client {
             let mut connection = self.0.bootstrap.lock().await;
             if !connection.is_usable() {
                 *connection = Arc::new(connect_any(&self.candidates(), &self.0.config).await?);
+                *self.0.bootstrapped_at.lock() = Instant::now();
             }
             Ok(connection.clone())
         })
@@ -75,8 +78,16 @@ impl Client {
     /// Makes `broker` the one that [`Client::any_broker`] returns, until that connection fails.
     pub async fn move_bootstrap(&self, broker: &Broker) -> Result<(), Error> {
         let connection = self.dedicated(broker).connection().await?;
+        *self.0.bootstrapped_at.lock() = Instant::now();
         *self.0.bootstrap.lock().await = connection;
         Ok(())
+    }
+
+    /// When the newest shared connection was opened. Every response so far came from a process that ran at or before
+    /// that time, so a restart of the cluster advances it.
+    pub fn connected_at(&self) -> Instant {
+        let bootstrapped_at = *self.0.bootstrapped_at.lock();
+        self.0.brokers.lock().values().filter_map(BrokerClient::connected_at).fold(bootstrapped_at, Instant::max)
     }
 
     /// The known addresses. Those of brokers that hang come last.

@@ -89,6 +89,7 @@ fn topic(
                 promoted_end_offset,
                 is_unverified: needs_proof && verified.is_none(),
                 verified_source_epoch: verified.map_or(-1, |verified| verified.source_epoch),
+                verified_age_ms: verified.map_or(0, |verified| verified.sent_at.elapsed().as_millis() as i64),
                 ..partition(&led, leader_epoch, report)
             });
         }
@@ -131,6 +132,7 @@ fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) 
         open: partition.open_copied_transactions().into_iter().map(transaction).collect(),
         is_unverified: false,
         verified_source_epoch: -1,
+        verified_age_ms: 0,
     }
 }
 

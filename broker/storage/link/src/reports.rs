@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millrace_metadata::link::Link;
 use millrace_metadata::{ApiError, Image, NodeId, TopicId};
@@ -40,6 +40,8 @@ pub(crate) struct Verification {
     pub attempt: CopyAttempt,
     /// The epoch of the source's leader that has responded; −1 if the source has no epochs.
     pub source_epoch: i32,
+    /// When the fetch was sent.
+    pub sent_at: Instant,
 }
 
 /// A leader compares its last batch with the source's again whenever one of these changes.

@@ -149,6 +149,8 @@ structure! {
         is_unverified: bool as 0,
         /// The source's leader epoch in which the leader has seen that. A later leader may have other records.
         verified_source_epoch: i32 as 1 = -1,
+        /// How long ago the leader sent the last fetch that has shown it. The source may have been restored since.
+        verified_age_ms: i64 as 2,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use millrace_client::{BrokerClient, Connection, Error};
@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::gaps;
 use super::quota::SourceQuota;
 use super::session::Session;
-use super::slot::Slot;
+use super::slot::{SentFetch, Slot};
 use super::throttle::Throttle;
 use crate::context::Context;
 use crate::documents;
@@ -46,6 +46,12 @@ pub(super) type Assignment = Arc<[Assigned]>;
 
 /// What a response has for a partition that was fetched at a position.
 type Outcome = Option<(SourcePosition, Result<SourceData, ErrorCode>)>;
+
+#[derive(Clone, Copy)]
+struct Requested {
+    at: Instant,
+    wall_ms: i64,
+}
 
 pub(super) struct Fetcher {
     cx: Arc<Context>,
@@ -148,7 +154,7 @@ impl Fetcher {
             .with_max_wait_ms(max_wait_ms(&assignment, &wanted));
         let version = fetch::version(&connection, assignment.iter().all(|it| !it.source.topic_id.is_zero()))?;
 
-        let requested_ms = self.cx.host.now_ms();
+        let requested = Requested { at: Instant::now(), wall_ms: self.cx.host.now_ms() };
         let fetched = fetch::send(&connection, version, &request).await?;
         let throttle_time = fetched.throttle_time();
         if fetched.is_refused() {
@@ -162,7 +168,7 @@ impl Fetcher {
             self.quota.on_response();
             self.session.on_response(fetched.session_id);
             let unchanged = wanted.iter().map(|(_, position)| Some(((*position)?, Ok(SourceData::Unchanged))));
-            self.apply(unchanged.collect(), fetched.partitions, requested_ms).await;
+            self.apply(unchanged.collect(), fetched.partitions, requested).await;
         }
 
         if !throttle_time.is_zero() {
@@ -198,7 +204,7 @@ impl Fetcher {
         Ok(())
     }
 
-    async fn apply(&self, mut outcomes: Vec<Outcome>, partitions: Vec<FetchedPartition>, requested_ms: i64) {
+    async fn apply(&self, mut outcomes: Vec<Outcome>, partitions: Vec<FetchedPartition>, requested: Requested) {
         for FetchedPartition { topic, index, data } in partitions {
             if data.is_err() {
                 self.stale.notify_one();
@@ -210,7 +216,7 @@ impl Fetcher {
 
         let cx = self.cx.clone();
         let assignment = self.assignment.clone();
-        for (assigned, failure) in blocking(move || append(&cx, &assignment, outcomes, requested_ms)).await {
+        for (assigned, failure) in blocking(move || append(&cx, &assignment, outcomes, requested)).await {
             self.fail(&assigned, &failure).await;
         }
     }
@@ -259,7 +265,7 @@ fn append(
     cx: &Context,
     assignment: &[Assigned],
     outcomes: Vec<Outcome>,
-    requested_ms: i64,
+    requested: Requested,
 ) -> Vec<(Assigned, CopyFailure)> {
     let image = cx.host.image();
     let now_ms = cx.host.now_ms();
@@ -272,13 +278,15 @@ fn append(
         let copy = image.topic_by_id(&slot.copy.topic).and_then(|topic| topic.copy.as_ref());
         let Some(copy) = copy.filter(|copy| copy.version == slot.copy.version) else { continue };
         let retention_ms = copy.tombstone_retention_ms;
+        let requested_ms = requested.wall_ms;
         let window = TombstoneWindow { caught_up_ms: copy.caught_up_ms, retention_ms, requested_ms, now_ms };
 
         match outcome {
             None => {}
             Some((_, Err(code))) => slot.on_source_error(code),
             Some((position, Ok(data))) => {
-                let failure = slot.on_fetch(assigned.source.leader_epoch, position, data, window, follows_start).err();
+                let fetch = SentFetch { at: requested.at, source_epoch: assigned.source.leader_epoch };
+                let failure = slot.on_fetch(fetch, position, data, window, follows_start).err();
                 failures.extend(failure.map(|failure| (assigned.clone(), failure)));
             }
         }

@@ -22,6 +22,13 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long the other partitions of a fetcher wait for one whose replicas are slow.
 const COMMIT_WAIT: Duration = Duration::from_millis(250);
 
+/// When a fetch was sent, and to which leader of the source.
+#[derive(Clone, Copy)]
+pub(super) struct SentFetch {
+    pub at: std::time::Instant,
+    pub source_epoch: i32,
+}
+
 pub(super) struct Slot {
     cx: Arc<Context>,
     pub partition: Arc<Partition>,
@@ -175,7 +182,7 @@ impl Slot {
     /// May block on disk.
     pub fn on_fetch(
         &self,
-        source_epoch: i32,
+        fetch: SentFetch,
         position: SourcePosition,
         data: SourceData,
         window: TombstoneWindow,
@@ -207,7 +214,7 @@ impl Slot {
         let missing_marker = state.copier.missing_marker();
         // A diverging epoch leaves the copier's step unchanged.
         let is_verified = state.copier.is_copying() && !matches!(applied, Err(CopyError::Failed(_)));
-        self.report_verified(is_verified.then_some(source_epoch));
+        self.report_verified(is_verified.then_some(fetch));
         drop(state);
 
         self.cx.reports.update(self.partition.key(), |report| {
@@ -246,13 +253,13 @@ impl Slot {
     }
 
     /// Call it with the state locked, so that the reports are in the order of the copier's steps.
-    fn report_verified(&self, source_epoch: Option<i32>) {
+    fn report_verified(&self, fetch: Option<SentFetch>) {
         let attempt = CopyAttempt {
             link_version: self.cx.link.version,
             copy_version: self.copy.version,
             leader_epoch: self.leader_epoch,
         };
-        let verified = source_epoch.map(|source_epoch| Verification { attempt, source_epoch });
+        let verified = fetch.map(|fetch| Verification { attempt, source_epoch: fetch.source_epoch, sent_at: fetch.at });
         self.cx.reports.update(self.partition.key(), |report| report.verified = verified);
     }
 

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use millrace_client::name_of;
-use millrace_metadata::ErrorCode;
 use millrace_metadata::link::{LinkCommand, LinkState};
+use millrace_metadata::{ErrorCode, Image};
+use tokio::time::sleep;
 
 use super::checkpoints::Checkpoints;
 use super::groups::{self, Goals, GroupSync};
@@ -18,6 +19,7 @@ use crate::context::Context;
 use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::group_offsets::Stability;
+use crate::local::LocalEnds;
 use crate::source::access::RIGHTS_REMEDY;
 use crate::source::hidden::Hidden;
 use crate::source::snapshot::Snapshot;
@@ -27,6 +29,9 @@ const SOURCE_REMEDY: &str = "The link retries by itself. Every broker here must 
     advertised.listeners. If the source's address or credentials have changed, run `millrace link alter`.";
 /// Kafka logs each denied request, and reads the size of each segment for an allowed one.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(60);
+/// Covers two fetches from an idle source.
+const FETCH_WAIT: Duration = Duration::from_secs(3);
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What the rounds of one coordinator remember.
 #[derive(Default)]
@@ -79,8 +84,7 @@ impl Rounds {
         self.hidden.report(comparison.differences.of(Kind::Topic));
 
         let image = cx.host.image();
-        let mut ends = cx.local.ends(&image, &cx.link).await;
-        ends.distrust_former_leaders(&snapshot.metadata);
+        let ends = read_ends(cx, &image, &snapshot).await;
         let pass = Pass {
             cx,
             began_ms,
@@ -130,6 +134,21 @@ impl Rounds {
             !has_copy && !link.has_deleted(name) && snapshot.named(name).is_none()
         });
         Ok(())
+    }
+}
+
+/// After a new connection to the source, this waits for the leaders' next fetches.
+async fn read_ends(cx: &Context, image: &Image, snapshot: &Snapshot) -> LocalEnds {
+    let connected_at = snapshot.client.connected_at();
+
+    loop {
+        let mut ends = cx.local.ends(image, &cx.link).await;
+        let awaits_fetch = ends.distrust_fetches_before(connected_at);
+        if !awaits_fetch || connected_at.elapsed() >= FETCH_WAIT {
+            ends.distrust_former_leaders(&snapshot.metadata);
+            return ends;
+        }
+        sleep(FETCH_POLL_INTERVAL).await;
     }
 }
 
