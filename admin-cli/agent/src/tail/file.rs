@@ -11,6 +11,7 @@ use memchr::{memchr_iter, memmem, memrchr};
 
 use super::content::Content;
 use super::listed::{Listed, Naming};
+use super::names::before_rotation;
 use super::padding::{MIN_HOLE, Padding, end_of_data};
 use super::position::{Cursor, Position, Stamp, State, Target, WINDOW};
 use crate::split::Following;
@@ -96,6 +97,11 @@ impl Tail {
         self.gzip = file.gzip;
         self.replaced = file.gzip || file.replaced || self.position.learned;
         self.observe(file.stamp);
+    }
+
+    pub fn has_rotated_name(&self) -> bool {
+        let name = self.name();
+        self.position.learned || name.ends_with(".gz") || before_rotation(&name).is_some()
     }
 
     pub fn observe(&mut self, stamp: Stamp) {

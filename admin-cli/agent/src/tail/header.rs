@@ -20,13 +20,14 @@ pub fn first_line(start: &[u8]) -> Option<u32> {
     line.or(window).map(crc32_iscsi)
 }
 
-/// The files that a scan found truncated, and the unread ones, whose truncation leaves no trace.
+/// The files that a scan found truncated, and those whose truncation leaves no trace: unread ones, and those that are gone.
 pub struct Truncations(Vec<Truncation>);
 
 struct Truncation {
     id: u64,
     path: PathBuf,
     position: Position,
+    is_gone: bool,
 }
 
 impl Truncation {
@@ -40,11 +41,22 @@ impl Truncation {
 
 impl Truncations {
     pub fn of(files: &[Tail]) -> Truncations {
-        let truncated =
-            files.iter().filter(|tail| tail.presence == Presence::Lost { truncated: true } || is_unread(tail));
-        let truncation =
-            |tail: &Tail| Truncation { id: tail.id, path: tail.path.clone(), position: tail.position.clone() };
-        Truncations(truncated.map(truncation).collect())
+        let mut truncations = Vec::new();
+
+        for tail in files {
+            let is_truncated = tail.presence == Presence::Lost { truncated: true };
+            let is_gone = !is_truncated && tail.presence != Presence::Listed && !tail.has_rotated_name();
+            if is_truncated || is_gone || is_unread(tail) {
+                let position = tail.position.clone();
+                truncations.push(Truncation { id: tail.id, path: tail.path.clone(), position, is_gone });
+            }
+        }
+        Truncations(truncations)
+    }
+
+    /// A file that is gone has a copy with the content that was read, so it was not truncated before that.
+    pub fn on_copy(&mut self, id: u64) {
+        self.0.retain(|it| it.id != id || !it.is_gone);
     }
 
     /// The first line before the truncation, if `file` is a truncated file or its copy.

@@ -117,3 +117,45 @@ fn a_copy_supplies_the_header_that_an_earlier_release_did_not_store() {
     scene.replace_content("log", "1\n");
     assert_eq!(scene.read(), "1\n");
 }
+
+#[test]
+fn a_truncated_file_that_was_then_replaced_keeps_its_first_rows() {
+    for (name, is_compressed) in [("log.1", true), ("log-20250101", true), ("log.1", false)] {
+        for again in ["", HEADER] {
+            for mut scene in scenes("log", SKIP) {
+                scene.append("log", &format!("{HEADER}before\n"));
+                assert_eq!(scene.read(), "before\n");
+
+                scene.replace_content("log", &format!("{again}1\n2\n3\n"));
+                scene.copy("log", name);
+                scene.remove("log");
+                if is_compressed {
+                    scene.compress(name);
+                    scene.remove(name);
+                }
+                scene.append("log", &format!("{HEADER}4\n"));
+
+                // A pass ends at an open file that it finds truncated.
+                assert_eq!(scene.read() + &scene.read(), "1\n2\n3\n4\n", "{name} {is_compressed} {again:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_file_that_was_rotated_unseen_may_have_another_header() {
+    for mut scene in scenes("log", SKIP) {
+        scene.append("log.9", "# day 0\nid\n0\n");
+        scene.append("log", "# day 1\nid\n1\n");
+        assert_eq!(scene.read(), "0\n1\n");
+
+        scene.remove("log.9");
+        for (name, day) in [("log.2", 2), ("log.1", 3)] {
+            scene.rename("log", name);
+            scene.compress(name);
+            scene.remove(name);
+            scene.append("log", &format!("# day {day}\nid\n{day}\n"));
+        }
+        assert_eq!(scene.read(), "2\n3\n");
+    }
+}

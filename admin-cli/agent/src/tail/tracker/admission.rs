@@ -47,6 +47,7 @@ impl Tracker {
         let tail = if let Some((index, cursor)) = best {
             sources.retain(|source| *source != index);
             let tail = &mut self.files[index];
+            truncations.on_copy(tail.id);
             tail.lose(false);
             tail.move_to(cursor);
             tail.position.finished = None;

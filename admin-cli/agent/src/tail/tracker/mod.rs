@@ -15,7 +15,6 @@ use super::file_pattern::FilePattern;
 use super::former_targets;
 use super::header::Truncations;
 use super::listed::{Listed, Naming};
-use super::names::before_rotation;
 use super::position::{Change, Identity, Position, nanos};
 
 /// How long a position outlives its file.
@@ -195,9 +194,8 @@ impl Tracker {
                 continue;
             }
 
-            let name = tail.name();
-            let is_rotated = tail.position.learned || name.ends_with(".gz") || before_rotation(&name).is_some();
-            let is_live = self.pattern.matches(&name) && !is_rotated && !tail.position.is_former_target();
+            let is_live =
+                self.pattern.matches(&tail.name()) && !tail.has_rotated_name() && !tail.position.is_former_target();
             if (is_live || tail.position.finished.is_none()) && !self.failures.contains_key(&tail.path) {
                 tail.position.disappeared = true;
                 self.disappeared.push(tail.path.clone());
