@@ -10,15 +10,16 @@ mod features;
 mod fixture;
 mod former_leader;
 mod groups;
-mod hanging_fetch;
 mod offsets;
 mod partial;
 mod preparation;
 mod promotion;
+mod restored_source;
 mod retention;
 mod security;
 mod share_groups;
 mod standby;
+mod throttle;
 mod waves;
 
 use std::process::{Command, Output};

@@ -172,7 +172,6 @@ impl Promote {
         let mut noticed = String::new();
 
         loop {
-            let asked_at = Instant::now();
             let link = describe(client, &self.name).await?;
             let topics = self.remaining(&link);
             if topics.is_empty() && link.is_applied {
@@ -189,7 +188,7 @@ impl Promote {
                 progressed = Instant::now();
             }
 
-            let mut wait = self.wait(&link, &topics, asked_at, &mut quiet);
+            let mut wait = self.wait(&link, &topics, &mut quiet);
             if matches!(wait, Wait::Nothing) && !self.force {
                 // If the coordinator fails, the comparison is not fresh, and the command waits for the next one.
                 *latest = Comparison::fetch(client, &link, LONG_WAIT).await.unwrap_or_default();
@@ -249,7 +248,7 @@ impl Promote {
         Ok(Wait::Nothing)
     }
 
-    fn wait(&self, link: &Link, topics: &[&LinkedTopic], asked_at: Instant, quiet: &mut QuietTime) -> Wait {
+    fn wait(&self, link: &Link, topics: &[&LinkedTopic], quiet: &mut QuietTime) -> Wait {
         let is_promoting = |topic: &&LinkedTopic| topic.state == link_state::PROMOTING;
 
         if topics.is_empty() {
@@ -273,15 +272,8 @@ impl Promote {
             return Wait::For(cause);
         }
 
-        if let Some(since) = quiet.since.filter(|since| since.elapsed() >= QUIET_TIME) {
-            // A restored source can have other records below the same end offsets.
-            let quiet_time = asked_at.saturating_duration_since(since);
-            return match topics.iter().find(|topic| !is_verified_within(topic, quiet_time)) {
-                Some(topic) => {
-                    Wait::For(format!("the comparison of the last records of {} with the source", topic.name))
-                }
-                None => Wait::Nothing,
-            };
+        if quiet.since.is_some_and(|since| since.elapsed() >= QUIET_TIME) {
+            return Wait::Nothing;
         }
         if !quiet.busy.is_empty() {
             return Wait::For(format!("the producers of {} at the source to stop", some(quiet.busy.clone())));
@@ -308,10 +300,6 @@ fn incomplete(topic: &LinkedTopic) -> Option<String> {
     } else {
         topic.partitions.iter().any(is_behind).then(|| format!("{name} to catch up with the source"))
     }
-}
-
-fn is_verified_within(topic: &LinkedTopic, time: Duration) -> bool {
-    topic.partitions.iter().all(|partition| partition.verified_age.is_some_and(|age| age <= time))
 }
 
 /// Since when the end offsets have stayed the same.

@@ -83,7 +83,7 @@ fn topic(
 
             let leader_epoch = known.leader_epoch;
             let attempt = CopyAttempt { link_version: link.version, copy_version: copy.version, leader_epoch };
-            let needs_proof = matches!(copy.state, CopyState::Copying | CopyState::Failed);
+            let needs_proof = matches!(copy.state, CopyState::Copying | CopyState::Promoting | CopyState::Failed);
             let verified = report.verified.filter(|verified| needs_proof && verified.attempt == attempt);
             partitions.push(CopiedPartition {
                 promoted_end_offset,

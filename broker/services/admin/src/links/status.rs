@@ -1,7 +1,6 @@
 //! A link with its topics and partitions. Offsets count transaction markers and compacted records too.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use millrace_wire::extensions::{CopiedPartition, CopiedTransaction, link_state};
 use serde::Serialize;
@@ -71,9 +70,6 @@ pub struct LinkedPartition {
     pub open_transactions: Vec<SourceTransaction>,
     /// Those that a forced promotion has aborted. They may have committed at the source.
     pub aborted_transactions: Vec<SourceTransaction>,
-    /// How long ago a fetch last showed that the source continues the copy.
-    #[serde(skip)]
-    pub verified_age: Option<Duration>,
 }
 
 /// A transaction of the source in a copied partition.
@@ -93,7 +89,6 @@ impl LinkedPartition {
         let end_offset = known(reported.promoted_end_offset).unwrap_or(reported.high_watermark);
         // The offsets below the source's start need no copying, but the copy's end must still reach it.
         let copied = end_offset.max(reported.source_start_offset.min(reported.source_end_offset - 1));
-        let verified_age = Duration::from_millis(reported.verified_age_ms.unsigned_abs());
         let transaction = |txn: &CopiedTransaction| SourceTransaction {
             producer_id: txn.producer_id,
             first_offset: txn.first_offset,
@@ -111,7 +106,6 @@ impl LinkedPartition {
             lag: known(reported.source_end_offset).map(|end| (end - copied).max(0)),
             open_transactions: reported.open.iter().map(transaction).collect(),
             aborted_transactions: reported.aborted.iter().map(transaction).collect(),
-            verified_age: (!reported.is_unverified).then_some(verified_age),
             error: reported.error,
         }
     }

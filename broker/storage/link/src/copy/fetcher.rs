@@ -1,6 +1,6 @@
 //! Fetches the partitions that one broker of the source leads, with one request in flight.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,7 @@ use millrace_client::{BrokerClient, Connection, Error};
 use millrace_metadata::ErrorCode;
 use millrace_replica::copy::{CopyFailure, Need, SourceData, SourcePosition, TombstoneWindow};
 use millrace_tasks::{Backoff, blocking};
+use millrace_wire::messages::MetadataRequest;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
@@ -28,6 +29,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long the source may wait for records, and how long while a partition has other work due.
 const IDLE_WAIT_MS: i32 = 500;
 const BUSY_WAIT_MS: i32 = 50;
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct Assigned {
@@ -113,6 +115,12 @@ impl Fetcher {
     }
 
     fn assign(&mut self, assignment: Assignment) {
+        // A comparison holds only for the connection on which it was made.
+        let compared: HashSet<usize> = self.assignment.iter().map(|it| it.slot.comparison_id()).collect();
+        for assigned in assignment.iter().filter(|it| !compared.contains(&it.slot.comparison_id())) {
+            assigned.slot.on_session_loss();
+        }
+
         self.positions.clear();
         for (at, Assigned { source, .. }) in assignment.iter().enumerate() {
             self.positions.insert((TopicKey::Name(source.topic.clone()), source.index), at);
@@ -174,8 +182,7 @@ impl Fetcher {
         if !throttle_time.is_zero() {
             sleep(throttle_time).await;
         }
-        self.throttle.pay(fetched.bytes).await;
-        Ok(())
+        pause(&connection, self.throttle.charge(fetched.bytes)).await
     }
 
     /// Supplies the source's log start offset to the partitions that need it.
@@ -246,6 +253,21 @@ impl Fetcher {
         let (client, metadata) = self.cx.source.metadata(Some(&[source.topic.to_string()])).await?;
         leaders::confirm_partition(&client, metadata, source.index, source.leader_epoch).await
     }
+}
+
+/// Keeps the connection in use meanwhile. After its loss the slots would download their last batches, and pause again.
+async fn pause(connection: &Connection, time: Duration) -> Result<(), Error> {
+    let end = Instant::now() + time;
+
+    while end > Instant::now() + KEEP_ALIVE_INTERVAL {
+        sleep(KEEP_ALIVE_INTERVAL).await;
+        let request = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
+        connection.send(&request).await?;
+    }
+    if let Some(rest) = end.checked_duration_since(Instant::now()) {
+        sleep(rest).await;
+    }
+    Ok(())
 }
 
 fn max_wait_ms(assignment: &[Assigned], wanted: &[(&SourcePartition, Option<SourcePosition>)]) -> i32 {

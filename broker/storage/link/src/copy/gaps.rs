@@ -63,6 +63,13 @@ fn is_first_copy(cx: &Context, slot: &Slot) -> Result<bool, LinkError> {
 
 /// Records that only the keys can show whether the source continues the copy. Returns whether the copy may continue.
 pub(super) async fn record_unproven_tail(cx: &Context, slot: &Slot) -> bool {
+    // The coordinator could end the promotion before it has read the document.
+    if slot.is_promoting {
+        let reason = "the source has compacted the last batch of the copy, so the keys must be compared";
+        cx.cancel_promotion(slot.partition.topic(), slot.copy, reason).await;
+        return false;
+    }
+
     let end = slot.partition.log_end_offset();
     let stored = gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.doubt_keys(end)).await;
 

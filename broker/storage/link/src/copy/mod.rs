@@ -105,7 +105,12 @@ impl Router {
         let mut former = std::mem::take(&mut self.slots);
         let mut has_new = false;
 
-        for (topic, copy) in image.copies(self.cx.link.id).filter(|(_, copy)| copy.state == CopyState::Copying) {
+        for (topic, copy) in image.copies(self.cx.link.id) {
+            let is_promoting = copy.state == CopyState::Promoting;
+            if copy.state != CopyState::Copying && !is_promoting {
+                continue;
+            }
+
             for (index, known) in (0..).zip(&topic.partitions).filter(|(_, known)| known.leader == host.id()) {
                 let Ok(partition) = host.replicas().partition_by_id(&topic.id, index) else { continue };
                 if !partition.is_leader() || partition.leader_epoch() != known.leader_epoch {
@@ -113,11 +118,14 @@ impl Router {
                 }
 
                 let copy = copy_ref(topic, copy);
-                let kept =
-                    former.remove(&partition.key()).filter(|slot| slot.is_for(&partition, known.leader_epoch, copy));
-                has_new |= kept.is_none();
-                let slot =
-                    kept.unwrap_or_else(|| Arc::new(Slot::new(self.cx.clone(), partition, known.leader_epoch, copy)));
+                let slot = match former.remove(&partition.key()) {
+                    Some(kept) if kept.is_for(&partition, known.leader_epoch, copy) => kept,
+                    earlier => {
+                        has_new = true;
+                        let slot = Slot::new(self.cx.clone(), partition, known.leader_epoch, copy);
+                        Arc::new(if is_promoting { slot.for_promotion(earlier.as_deref()) } else { slot })
+                    }
+                };
                 self.slots.insert((topic.id, index), slot);
             }
         }

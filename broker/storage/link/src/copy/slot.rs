@@ -34,7 +34,9 @@ pub(super) struct Slot {
     pub partition: Arc<Partition>,
     leader_epoch: i32,
     pub copy: CopyRef,
-    state: Mutex<State>,
+    /// The topic is in a planned promotion. The slot appends nothing, and only checks that the source continues the copy.
+    pub is_promoting: bool,
+    state: Arc<Mutex<State>>,
 }
 
 struct State {
@@ -60,7 +62,22 @@ impl Slot {
             retry_at: Instant::now(),
             backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
         };
-        Slot { cx, partition, leader_epoch, copy, state: Mutex::new(state) }
+        Slot { cx, partition, leader_epoch, copy, is_promoting: false, state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// If the promotion alone has replaced `earlier`, its comparison still holds. Repeating that would download the
+    /// last batch of every partition, which can outlast the promotion under a throttle.
+    pub fn for_promotion(self, earlier: Option<&Slot>) -> Slot {
+        let before = CopyRef { version: self.copy.version.wrapping_sub(1), ..self.copy };
+        let earlier = earlier.filter(|it| it.is_for(&self.partition, self.leader_epoch - 1, before));
+        let state = earlier.map_or(&self.state, |earlier| &earlier.state).clone();
+
+        Slot { is_promoting: true, state, ..self }
+    }
+
+    /// Equal for the slots that share a comparison, while one of them exists.
+    pub fn comparison_id(&self) -> usize {
+        Arc::as_ptr(&self.state).addr()
     }
 
     pub fn is_for(&self, partition: &Arc<Partition>, leader_epoch: i32, copy: CopyRef) -> bool {
@@ -96,7 +113,8 @@ impl Slot {
 
     /// Whether the source's log start offset is still to be adopted.
     pub fn is_behind_start(&self) -> bool {
-        self.state.lock().copier.source().is_some_and(|source| source.log_start > self.partition.log_start_offset())
+        let source = self.state.lock().copier.source();
+        !self.is_promoting && source.is_some_and(|source| source.log_start > self.partition.log_start_offset())
     }
 
     /// Whether the source's last response showed a stable record at or after `offset`.
@@ -192,9 +210,18 @@ impl Slot {
         let end = self.partition.log_end_offset();
 
         let mut state = self.state.lock();
+        let is_continued = matches!(data, SourceData::Records(..) | SourceData::Unchanged);
+        if self.is_promoting && state.copier.is_copying() && is_continued {
+            self.report_verified((!state.copier.has_unproven_tail()).then_some(fetch));
+            if bytes > 0 {
+                state.retry_at = Instant::now() + MAX_BACKOFF;
+            }
+            return Ok(());
+        }
+
         let retention_ms = state.tombstones.retention_ms(window.retention_ms, end);
         let mut applied = state.copier.on_fetch(position, data, TombstoneWindow { retention_ms, ..window });
-        if applied.is_ok() && follows_start {
+        if applied.is_ok() && follows_start && !self.is_promoting {
             applied = state.copier.follow_start().map_err(CopyError::from);
         }
 
@@ -214,7 +241,8 @@ impl Slot {
         let missing_marker = state.copier.missing_marker();
         // A diverging epoch leaves the copier's step unchanged.
         let is_verified = state.copier.is_copying() && !matches!(applied, Err(CopyError::Failed(_)));
-        self.report_verified(is_verified.then_some(fetch));
+        let needs_keys = self.is_promoting && state.copier.has_unproven_tail();
+        self.report_verified((is_verified && !needs_keys).then_some(fetch));
         drop(state);
 
         self.cx.reports.update(self.partition.key(), |report| {

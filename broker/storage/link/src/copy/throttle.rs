@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 const MAX_PARTITION_BYTES: i32 = 4 << 20;
@@ -32,17 +32,14 @@ impl Throttle {
         self.response_bytes.min(MAX_PARTITION_BYTES)
     }
 
-    /// Waits until the rate has made up for a response.
-    pub async fn pay(&self, bytes: usize) {
-        let Some(rate) = self.bytes_per_second.filter(|_| bytes > 0) else { return };
+    /// Returns how long the rate takes to make up for a response.
+    pub fn charge(&self, bytes: usize) -> Duration {
+        let Some(rate) = self.bytes_per_second.filter(|_| bytes > 0) else { return Duration::ZERO };
         let cost = Duration::from_secs_f64(bytes as f64 / rate as f64);
 
-        let until = {
-            let mut next = self.next.lock();
-            let now = Instant::now();
-            *next = now.checked_sub(BURST).unwrap_or(now).max(*next) + cost;
-            *next
-        };
-        sleep_until(until).await;
+        let mut next = self.next.lock();
+        let now = Instant::now();
+        *next = now.checked_sub(BURST).unwrap_or(now).max(*next) + cost;
+        next.saturating_duration_since(now)
     }
 }

@@ -20,10 +20,9 @@ use millrace_metadata::{ApiError, ErrorCode};
 use tokio::time::{Instant, sleep};
 
 use self::groups::Goals;
-use self::promotion::promoting;
 use self::round::{Rounds, report_failure};
 use crate::comparison::{COMPARISON, Comparison, Kind};
-use crate::context::Context;
+use crate::context::{Context, promoting};
 use crate::documents;
 use crate::error::LinkError;
 use crate::findings::summarize;

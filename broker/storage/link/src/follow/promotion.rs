@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use millrace_metadata::link::{CopyRef, CopyState, LinkCommand};
-use millrace_metadata::{Image, TopicId, TopicImage};
+use millrace_metadata::link::{CopyRef, LinkCommand};
+use millrace_metadata::{TopicId, TopicImage};
 
 use super::groups::GroupSync;
 use super::pass::Pass;
 use crate::comparison::{Differences, Kind};
-use crate::context::copy_ref;
+use crate::context::promoting;
 use crate::error::LinkError;
 use crate::findings::Severity;
 use crate::group_offsets::Stability;
@@ -17,16 +17,12 @@ use crate::source::leaders::{self, Unconfirmed};
 
 /// Why the promotion does not end in this round.
 enum Obstacle {
-    /// A leader or a coordinator on either side has not responded, or has uncommitted records.
+    /// A leader or a coordinator on either side has not responded, or has uncommitted records. Or a leader here has yet to
+    /// compare its last batch with the source.
     Pending,
     /// The topics return to copying.
     Different(String),
     Failed(LinkError),
-}
-
-pub(super) fn promoting(image: &Image, link: u64) -> Vec<CopyRef> {
-    let promoting = image.copies(link).filter(|(_, copy)| copy.state == CopyState::Promoting);
-    promoting.map(|(topic, copy)| copy_ref(topic, copy)).collect()
 }
 
 pub(super) struct Promotion<'a> {
@@ -155,6 +151,10 @@ impl<'a> Promotion<'a> {
             if local.log_start_offset < source.log_start {
                 return Err(different(topic, "the source has deleted further records"));
             }
+        }
+
+        if partitions.iter().any(|local| local.is_unverified) {
+            return Err(Obstacle::Pending);
         }
         Ok(partitions.iter().map(|local| local.high_watermark).collect())
     }

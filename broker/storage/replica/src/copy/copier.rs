@@ -221,6 +221,8 @@ impl Copier {
                     self.has_unproven_tail |= !found.is_proven;
                     self.step = Step::Copy;
                 }
+                // Other partitions have filled the response. A probe could take this partition's every turn.
+                None if self.source.is_some_and(|source| source.last_stable > position.offset) => {}
                 None => self.step = Step::Probe(tail.clone()),
             },
             Step::Probe(tail) => self.step = Step::Compare(tail.clone()),
