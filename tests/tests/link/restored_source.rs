@@ -102,6 +102,25 @@ fn a_hanging_fetch_allows_no_promotion_at_equal_end_offsets() -> Result<()> {
     linked.assert_fails_unchanged()
 }
 
+/// A promotion that began earlier could be cancelled before the comparison ends, which starts that again.
+#[test]
+fn a_promotion_begins_only_after_the_comparison() -> Result<()> {
+    let linked = Linked::start()?;
+    linked.link.run(&["pause"])?;
+    linked.link.status()?;
+
+    let fetches = linked.proxy.hold(ApiKey::Fetch, 0);
+    linked.link.run(&["resume"])?;
+    let fetch = fetches.recv_timeout(TIMEOUT)?;
+
+    let error = fails(&linked.pair.target, "link promote old --yes --max-wait 5", 1)?;
+    assert!(error.contains("the comparison of the last batches of orders"), "{error}");
+    assert_eq!(linked.link.status()?["topics"][0]["state"], "copying");
+
+    fetch.resume()?;
+    linked.link.promote()
+}
+
 /// A member of the group `trial` keeps the promotion waiting.
 fn restore_during_promotion(other_records: i64) -> Result<()> {
     let mut linked = Linked::start()?;

@@ -129,7 +129,10 @@ impl Promote {
             return Ok(());
         }
         if link.state == link_state::PAUSED {
-            let remedy = format!("Run `millrace link resume {}`, or add --force if the source is lost.", link.name);
+            let mut remedy = format!("Run `millrace link resume {}`, or add --force if the source is lost.", link.name);
+            if topics.iter().any(|topic| topic.state == link_state::PROMOTING) {
+                remedy.push_str(" The promotion has begun, and may end by itself once the link resumes.");
+            }
             return Err(Error::failed(format!("link {} is paused", link.name), remedy));
         }
 
@@ -167,7 +170,7 @@ impl Promote {
     async fn promote(&self, client: &Client, latest: &mut Comparison) -> Result<Link, Error> {
         let mut progress = Progress::items(0, "offsets");
         let mut quiet = QuietTime::default();
-        let mut least_lag = i64::MAX;
+        let mut least_work = i64::MAX;
         let mut progressed = Instant::now();
         let mut noticed = String::new();
 
@@ -183,8 +186,11 @@ impl Promote {
             let length: i64 = topics.iter().map(|topic| topic.source_length()).sum();
             progress.note("offsets".to_owned(), length.unsigned_abs());
             progress.at((length - lag).max(0).unsigned_abs());
-            if lag < least_lag && topics.iter().all(|topic| topic.lag.is_some()) {
-                least_lag = lag;
+
+            let unverified = topics.iter().flat_map(|topic| &topic.partitions).filter(|it| it.is_unverified).count();
+            let work = lag + unverified as i64;
+            if work < least_work && topics.iter().all(|topic| topic.lag.is_some()) {
+                least_work = work;
                 progressed = Instant::now();
             }
 
@@ -259,8 +265,10 @@ impl Promote {
             return Wait::Nothing;
         }
         if topics.iter().any(is_promoting) {
-            let findings: String = link.findings.iter().map(|finding| format!("; {}", finding.what)).collect();
-            return Wait::For(format!("the brokers to end the promotion{findings}"));
+            let errors = topics.iter().filter_map(|it| Some(format!("; {}: {}", it.name, it.error.as_ref()?))).take(1);
+            let findings = link.findings.iter().map(|finding| format!("; {}", finding.what));
+            let causes: String = errors.chain(findings).collect();
+            return Wait::For(format!("the brokers to end the promotion{causes}"));
         }
         let problem = link.findings.iter().find(|finding| finding.severity == Severity::Problem);
         if let Some(problem) = problem.filter(|_| self.filter.is_all()) {
@@ -297,8 +305,11 @@ fn incomplete(topic: &LinkedTopic) -> Option<String> {
         Some(format!("the leaders of {name} on this cluster"))
     } else if topic.partitions.iter().any(has_open_transaction) {
         Some(format!("the end of a transaction in {name} at the source"))
+    } else if topic.partitions.iter().any(is_behind) {
+        Some(format!("{name} to catch up with the source"))
     } else {
-        topic.partitions.iter().any(is_behind).then(|| format!("{name} to catch up with the source"))
+        let is_unverified = topic.partitions.iter().any(|it| it.is_unverified);
+        is_unverified.then(|| format!("the comparison of the last batches of {name} with the source"))
     }
 }
 

@@ -78,7 +78,7 @@ fn topic(
                 let compared = comparison.source_ends(topic.id, index).zip(comparison.compared_ms);
                 report.source = report.source.into_iter().chain(compared).max_by_key(|(ends, _)| ends.high_watermark);
             }
-            report.error.take_if(|_| copy.state != CopyState::Copying);
+            report.error.take_if(|_| !matches!(copy.state, CopyState::Copying | CopyState::Promoting));
             let promoted_end_offset = copy.promoted_ends.get(index as usize).copied().unwrap_or(-1);
 
             let leader_epoch = known.leader_epoch;

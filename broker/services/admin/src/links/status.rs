@@ -70,6 +70,9 @@ pub struct LinkedPartition {
     pub open_transactions: Vec<SourceTransaction>,
     /// Those that a forced promotion has aborted. They may have committed at the source.
     pub aborted_transactions: Vec<SourceTransaction>,
+    /// Its leader has yet to compare its last batch with the source.
+    #[serde(skip)]
+    pub is_unverified: bool,
 }
 
 /// A transaction of the source in a copied partition.
@@ -106,6 +109,7 @@ impl LinkedPartition {
             lag: known(reported.source_end_offset).map(|end| (end - copied).max(0)),
             open_transactions: reported.open.iter().map(transaction).collect(),
             aborted_transactions: reported.aborted.iter().map(transaction).collect(),
+            is_unverified: reported.is_unverified,
             error: reported.error,
         }
     }

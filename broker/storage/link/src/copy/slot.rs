@@ -213,6 +213,7 @@ impl Slot {
         let is_continued = matches!(data, SourceData::Records(..) | SourceData::Unchanged);
         if self.is_promoting && state.copier.is_copying() && is_continued {
             self.report_verified((!state.copier.has_unproven_tail()).then_some(fetch));
+            self.cx.reports.update(self.partition.key(), |report| report.error = None);
             if bytes > 0 {
                 state.retry_at = Instant::now() + MAX_BACKOFF;
             }

@@ -142,7 +142,10 @@ impl<'a> Promotion<'a> {
             if source.last_stable != source.high_watermark {
                 return Err(different(topic, "a transaction is open at the source"));
             }
-            if local.high_watermark != source.high_watermark {
+            if local.high_watermark > source.high_watermark {
+                return Err(different(topic, "the source ends before the copy"));
+            }
+            if local.high_watermark < source.high_watermark {
                 return Err(different(topic, "the source has received further records"));
             }
             if local.last_stable_offset != local.high_watermark {
