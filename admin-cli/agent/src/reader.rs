@@ -153,6 +153,11 @@ impl Reader {
             self.metrics.report(Problem::PossibleCopy, message);
         }
 
+        for path in self.tracker.unknown_headers.drain(..) {
+            let path = path.display();
+            log(&format!("{path} follows a truncation of an unknown header, so its first lines are skipped as one"));
+        }
+
         self.metrics.files.set(self.tracker.files.iter().filter(|tail| !tail.is_lost()).count() as i64);
         self.metrics.unread_bytes.set(self.tracker.files.iter().map(Tail::unread_bytes).sum::<u64>() as i64);
     }
@@ -231,7 +236,7 @@ impl Reading<'_> {
 
             let last = data.len() < parser.chunk_bytes();
             let following = if last { following } else { Following::Anything };
-            if self.flow.header_lines > 0 && !check_header(tail, &mut cursor, data, following)? {
+            if self.flow.header_lines > 0 && !check_header(tail, &mut cursor, data, following) {
                 return Ok(true);
             }
 
@@ -268,18 +273,14 @@ impl Reading<'_> {
 
 /// Notes the file's first line. After a truncation, it starts a header only if it is the same as before. Returns false while
 /// too little is written to decide that.
-fn check_header(tail: &mut Tail, cursor: &mut Cursor, data: &[u8], following: Following) -> io::Result<bool> {
-    if cursor.offset > 0 && tail.position.first_line.is_none() {
-        let head = tail.open()?.head()?;
-        tail.position.first_line = first_line(&head).filter(|_| cursor.has_head(&head));
-    }
+fn check_header(tail: &mut Tail, cursor: &mut Cursor, data: &[u8], following: Following) -> bool {
     if cursor.offset > 0 || data.is_empty() {
-        return Ok(true);
+        return true;
     }
 
     let line = first_line(data);
     match tail.position.first_line {
-        Some(_) if line.is_none() && following != Following::Nothing => return Ok(false),
+        Some(_) if line.is_none() && following != Following::Nothing => return false,
         Some(earlier) if line != Some(earlier) => {
             let path = tail.path.display();
             log(&format!("{path} does not start with its earlier header after a truncation, so no line is skipped"));
@@ -288,7 +289,7 @@ fn check_header(tail: &mut Tail, cursor: &mut Cursor, data: &[u8], following: Fo
         Some(_) => {}
         None => tail.position.first_line = line,
     }
-    Ok(true)
+    true
 }
 
 #[cfg(test)]

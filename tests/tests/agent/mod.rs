@@ -1,6 +1,7 @@
 //! `millrace agent` as a process, with real files, logrotate and `kill -9`.
 
 mod checkpoints;
+mod headers;
 mod links;
 mod names;
 mod rotation;

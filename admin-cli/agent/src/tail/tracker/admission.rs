@@ -43,6 +43,10 @@ impl Tracker {
             best = best.into_iter().chain(cursor.map(|cursor| (index, cursor))).max_by_key(|(_, at)| at.offset);
         }
 
+        if !skipped && best.is_none() && truncations.lacks_line_before(file) {
+            self.unknown_headers.push(file.path.clone());
+        }
+
         let first_line = if skipped { None } else { truncations.line_before(file, &mut content)? };
         let tail = if let Some((index, cursor)) = best {
             sources.retain(|source| *source != index);

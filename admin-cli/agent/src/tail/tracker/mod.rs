@@ -13,7 +13,7 @@ use self::admission::may_be_copy;
 use super::file::{CLOSE_AFTER, Presence, Tail};
 use super::file_pattern::FilePattern;
 use super::former_targets;
-use super::header::Truncations;
+use super::header::{Truncations, store_first_lines};
 use super::listed::{Listed, Naming};
 use super::position::{Change, Identity, Position, nanos};
 
@@ -58,6 +58,8 @@ pub struct Tracker {
     pub disappeared: Vec<PathBuf>,
     /// Files that are not sent, each with the followed file whose copy or predecessor it may be.
     pub possible_copies: Vec<(PathBuf, PathBuf)>,
+    /// Files that follow a truncation of a header that was not stored.
+    pub unknown_headers: Vec<PathBuf>,
     /// Files that failed recently.
     pub failures: HashMap<PathBuf, Instant>,
     /// The last scan postponed a file.
@@ -89,6 +91,7 @@ impl Tracker {
             possible_targets: HashSet::new(),
             disappeared: Vec::new(),
             possible_copies: Vec::new(),
+            unknown_headers: Vec::new(),
             files,
             changes,
             errors,
@@ -173,6 +176,9 @@ impl Tracker {
         }
 
         self.changes.extend(truncations.update_unread(&mut self.files));
+        if self.header_lines > 0 {
+            self.changes.extend(store_first_lines(&mut self.files));
+        }
 
         self.earlier_patterns.clear();
         if !self.postponed {
