@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, spawn};
@@ -13,7 +13,7 @@ use kafka_protocol::protocol::{Decodable, decode_request_header_from_buffer};
 use millrace_tests::raw::Conn;
 
 struct Rule {
-    api: ApiKey,
+    api_key: i16,
     min_version: i16,
     held: Sender<Held>,
 }
@@ -21,6 +21,7 @@ struct Rule {
 pub struct Proxy {
     pub addr: SocketAddr,
     rule: Arc<Mutex<Option<Rule>>>,
+    response_bytes: Arc<AtomicUsize>,
 }
 
 /// A request that has not reached the broker. If the broker stops, the sender keeps waiting, as for a host without power.
@@ -35,12 +36,14 @@ pub struct Held {
 impl Proxy {
     pub fn start(broker: SocketAddr) -> Result<Proxy> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
-        let proxy = Proxy { addr: listener.local_addr()?, rule: Arc::default() };
+        let proxy = Proxy { addr: listener.local_addr()?, rule: Arc::default(), response_bytes: Arc::default() };
         let rule = proxy.rule.clone();
+        let response_bytes = proxy.response_bytes.clone();
         spawn(move || {
             for sender in listener.incoming().flatten() {
                 let rule = rule.clone();
-                spawn(move || relay(sender, broker, &rule));
+                let response_bytes = response_bytes.clone();
+                spawn(move || relay(sender, broker, &rule, response_bytes));
             }
         });
         Ok(proxy)
@@ -48,9 +51,18 @@ impl Proxy {
 
     /// Holds the next matching request.
     pub fn hold(&self, api: ApiKey, min_version: i16) -> Receiver<Held> {
+        self.hold_key(api as i16, min_version)
+    }
+
+    /// Also for Millrace's own APIs.
+    pub fn hold_key(&self, api_key: i16, min_version: i16) -> Receiver<Held> {
         let (held, receiver) = channel();
-        *self.rule.lock().unwrap() = Some(Rule { api, min_version, held });
+        *self.rule.lock().unwrap() = Some(Rule { api_key, min_version, held });
         receiver
+    }
+
+    pub fn response_bytes(&self) -> usize {
+        self.response_bytes.load(Ordering::SeqCst)
     }
 }
 
@@ -84,12 +96,17 @@ impl Held {
     pub fn resume(mut self) -> Result<()> {
         self.is_held.store(false, Ordering::SeqCst);
         self.broker.write_all(&self.frame)?;
-        spawn(move || forward(self.sender, self.broker, &self.is_held));
+        spawn(move || forward(self.sender, self.broker, &self.is_held, &AtomicUsize::new(0)));
         Ok(())
     }
 }
 
-fn relay(mut sender: TcpStream, broker: SocketAddr, rule: &Mutex<Option<Rule>>) -> io::Result<()> {
+fn relay(
+    mut sender: TcpStream,
+    broker: SocketAddr,
+    rule: &Mutex<Option<Rule>>,
+    response_bytes: Arc<AtomicUsize>,
+) -> io::Result<()> {
     let mut broker = TcpStream::connect(broker)?;
     sender.set_nodelay(true)?;
     broker.set_nodelay(true)?;
@@ -97,12 +114,12 @@ fn relay(mut sender: TcpStream, broker: SocketAddr, rule: &Mutex<Option<Rule>>) 
     let to = sender.try_clone()?;
     let is_held = Arc::new(AtomicBool::new(false));
     let flag = is_held.clone();
-    let responses = spawn(move || forward(from, to, &flag));
+    let responses = spawn(move || forward(from, to, &flag, &response_bytes));
 
     while let Ok(frame) = read_frame(&mut sender) {
         let api = i16::from_be_bytes([frame[4], frame[5]]);
         let version = i16::from_be_bytes([frame[6], frame[7]]);
-        if let Some(rule) = rule.lock().unwrap().take_if(|rule| rule.api as i16 == api && version >= rule.min_version) {
+        if let Some(rule) = rule.lock().unwrap().take_if(|rule| rule.api_key == api && version >= rule.min_version) {
             is_held.store(true, Ordering::SeqCst);
             rule.held.send(Held { frame, sender, broker, responses, is_held }).unwrap();
             return Ok(());
@@ -113,8 +130,13 @@ fn relay(mut sender: TcpStream, broker: SocketAddr, rule: &Mutex<Option<Rule>>) 
 }
 
 /// Ends with the first frame that cannot be read or written.
-fn forward(mut from: TcpStream, mut to: TcpStream, is_held: &AtomicBool) {
-    while read_frame(&mut from).and_then(|frame| to.write_all(&frame)).is_ok() {}
+fn forward(mut from: TcpStream, mut to: TcpStream, is_held: &AtomicBool, bytes: &AtomicUsize) {
+    while let Ok(frame) = read_frame(&mut from) {
+        bytes.fetch_add(frame.len(), Ordering::SeqCst);
+        if to.write_all(&frame).is_err() {
+            break;
+        }
+    }
 
     if !is_held.load(Ordering::SeqCst) {
         let _ = to.shutdown(Shutdown::Both);

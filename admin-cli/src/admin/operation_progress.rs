@@ -7,13 +7,12 @@ use millrace_client::Client;
 use super::operations::{Operation, operations};
 use super::replica_sizes::{Sizes, left_behind};
 use crate::command::Cx;
+use crate::connection::Outage;
 use crate::error::Error;
 use crate::output::Progress;
 use crate::timestamp::now_ms;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// How long to tolerate an unreachable cluster, since operations restart brokers.
-const MAX_OUTAGE: Duration = Duration::from_secs(60);
 /// How long an operation may stall before the reason is shown.
 const STALL_NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// The interval over which the copy rate is sampled.
@@ -94,41 +93,35 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
     // Learn the other brokers now, as fallbacks during restarts.
     client.brokers().await?;
 
-    let mut heard = Instant::now();
+    let mut outage = Outage::after_response();
     let mut shown = None;
     let mut most = 0;
     let mut waits = Stall { since: Instant::now(), reported: None };
 
     let end = loop {
-        match operations(client, Some(id)).await {
-            Ok(found) => {
-                heard = Instant::now();
-                let found = found.into_iter().next();
-                let operation = found.ok_or_else(|| Error::failed(format!("operation {id} no longer exists"), ""))?;
-                if operation.is_over() {
-                    break operation;
-                }
+        if let Some(found) = outage.tolerate(operations(client, Some(id)).await)? {
+            let found = found.into_iter().next();
+            let operation = found.ok_or_else(|| Error::failed(format!("operation {id} no longer exists"), ""))?;
+            if operation.is_over() {
+                break operation;
+            }
 
-                let bytes = operation.copies();
-                let new = || if bytes { Progress::bytes(0) } else { Progress::share(100) };
-                let progress = shown.get_or_insert_with(new);
-                waits.report(&operation, progress);
+            let bytes = operation.copies();
+            let new = || if bytes { Progress::bytes(0) } else { Progress::share(100) };
+            let progress = shown.get_or_insert_with(new);
+            waits.report(&operation, progress);
 
-                if !bytes {
-                    progress.at(u64::try_from(operation.percent).unwrap_or_default());
-                } else if progress.is_visible() && operation.state == "running" {
-                    // If a broker does not respond, the next poll catches up.
-                    if let Some(left) = left_bytes(client, &operation).await {
-                        // Producers keep writing meanwhile.
-                        most = left.max(most);
-                        progress.note(format!("{} % of the partitions, ", operation.percent), most);
-                        progress.at(most - left);
-                    }
+            if !bytes {
+                progress.at(u64::try_from(operation.percent).unwrap_or_default());
+            } else if progress.is_visible() && operation.state == "running" {
+                // If a broker does not respond, the next poll catches up.
+                if let Some(left) = left_bytes(client, &operation).await {
+                    // Producers keep writing meanwhile.
+                    most = left.max(most);
+                    progress.note(format!("{} % of the partitions, ", operation.percent), most);
+                    progress.at(most - left);
                 }
             }
-            Err(error @ (Error::Refused { .. } | Error::Failed { .. })) => return Err(error),
-            Err(error) if heard.elapsed() > MAX_OUTAGE => return Err(error),
-            Err(_) => {}
         }
 
         tokio::time::sleep(POLL_INTERVAL).await;

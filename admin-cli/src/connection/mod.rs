@@ -5,6 +5,7 @@ mod contexts;
 mod java;
 mod librdkafka;
 mod link_source;
+mod outage;
 pub mod registry;
 mod server_properties;
 mod settings;
@@ -23,6 +24,7 @@ pub use self::aws::credentials as aws_credentials;
 use crate::error::Error;
 pub use contexts::{Contexts, unknown as unknown_context};
 pub use link_source::link_source;
+pub use outage::Outage;
 use settings::Settings;
 pub use settings::{Properties, absolute};
 

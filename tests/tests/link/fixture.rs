@@ -159,6 +159,16 @@ pub fn member(cluster: &Cluster, group: &str, topic: &str) -> Result<BaseConsume
     Ok(member)
 }
 
+/// Begins a promotion that something keeps waiting, and ends its command.
+pub fn begin_promotion(cluster: &Cluster, link: &Link) -> Result<()> {
+    let mut promote = spawn(cluster, "link promote old --yes")?;
+    let has_begun = link.wait_for_topic("orders", "promoting");
+
+    promote.kill()?;
+    promote.wait()?;
+    has_begun.map(drop)
+}
+
 /// Runs `action` while an idempotent producer writes to `topic`. `action` must not panic.
 pub fn while_writing<T>(cluster: &Cluster, topic: &str, action: impl FnOnce() -> Result<T>) -> Result<T> {
     let mut conn = cluster.connect(1)?;

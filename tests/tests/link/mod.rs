@@ -2,6 +2,7 @@
 
 mod acls;
 mod commands;
+mod compacted_tail;
 mod compaction;
 mod cycles;
 mod differences;
@@ -22,7 +23,7 @@ mod standby;
 mod throttle;
 mod waves;
 
-use std::process::{Command, Output};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -52,9 +53,14 @@ fn guarded() -> Plan {
     nodes(1).set("authorizer.class.name", AUTHORIZER).set("super.users", "User:ANONYMOUS")
 }
 
-fn command(cluster: &Cluster, line: &str) -> Result<Output> {
+fn spawn(cluster: &Cluster, line: &str) -> Result<Child> {
     let mut command = Command::new(program("millrace"));
-    Ok(command.args(["-b", &cluster.bootstrap()]).args(line.split(' ')).output()?)
+    command.args(["-b", &cluster.bootstrap()]).args(line.split(' '));
+    Ok(command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?)
+}
+
+fn command(cluster: &Cluster, line: &str) -> Result<Output> {
+    Ok(spawn(cluster, line)?.wait_with_output()?)
 }
 
 /// The standard output of a command that must succeed.

@@ -1,5 +1,7 @@
 //! Planned and forced promotions, with transactions, producer ids and groups.
 
+use std::io::{BufRead, BufReader};
+
 use anyhow::Result;
 
 use super::*;
@@ -44,6 +46,27 @@ fn a_planned_promotion_waits_for_transactions_and_keeps_every_later_write() -> R
     link.run(&["delete", "--yes"])?;
     pair.target.restart(1)?;
     assert_eq!(numbers(&read(&pair.target, "orders", Isolation::Committed)?), Vec::from_iter(0..40));
+    Ok(())
+}
+
+#[test]
+fn the_command_outlasts_a_restart_of_its_broker() -> Result<()> {
+    let mut pair = fixture::filled(&["orders"])?;
+    let writer = Writer::transactional(&pair.source, "app")?;
+    writer.write("orders", 0, 100..110)?;
+    let link = pair.link(&[])?;
+
+    let mut promote = spawn(&pair.target, "link promote old --yes")?;
+    let mut lines = BufReader::new(promote.stderr.take().context("no pipe")?).lines().map_while(Result::ok);
+    ensure!(lines.any(|line| line.contains("waiting for")), "the command has ended");
+    pair.target.kill9(1)?;
+    pair.target.start_node(1)?;
+    writer.commit()?;
+
+    let printed: Vec<String> = lines.collect();
+    assert!(promote.wait()?.success(), "{printed:?}");
+    assert_eq!(link.status()?["state"], "promoted");
+    assert_eq!(numbers(&pair.wait_for_copy("orders")?), Vec::from_iter(0..110));
     Ok(())
 }
 

@@ -84,7 +84,7 @@ fn a_hanging_fetch_lets_no_offset_pass_and_no_group_move() -> Result<()> {
     linked.link.status()?;
     linked.link.status()?;
     assert_eq!(linked.offset()?, Some(4));
-    fails(&linked.pair.target, "link move-group old billing --max-wait 1", 1)?;
+    fixture::names(&linked.pair.target, "link move-group old billing --max-wait 1", 1, "not yet compared orders-0")?;
 
     fetch.disconnect_sender()?;
     linked.assert_fails_unchanged()
@@ -102,7 +102,6 @@ fn a_hanging_fetch_allows_no_promotion_at_equal_end_offsets() -> Result<()> {
     linked.assert_fails_unchanged()
 }
 
-/// A promotion that began earlier could be cancelled before the comparison ends, which starts that again.
 #[test]
 fn a_promotion_begins_only_after_the_comparison() -> Result<()> {
     let linked = Linked::start()?;
@@ -126,14 +125,7 @@ fn restore_during_promotion(other_records: i64) -> Result<()> {
     let mut linked = Linked::start()?;
     let _member = fixture::member(&linked.pair.target, "trial", "orders")?;
     commit(&linked.pair.source, "trial", "orders", 5)?;
-
-    let bootstrap = linked.pair.target.bootstrap();
-    let mut promote =
-        Command::new(program("millrace")).args(["-b", &bootstrap, "link", "promote", "old", "--yes"]).spawn()?;
-    let has_begun = linked.link.wait_for_topic("orders", "promoting");
-    promote.kill()?;
-    promote.wait()?;
-    has_begun?;
+    fixture::begin_promotion(&linked.pair.target, &linked.link)?;
 
     linked.pair.target.pause(1)?;
     linked.restore(other_records)?;

@@ -1,6 +1,7 @@
 //! Every partition of a throttled link advances, although a single batch fills a response.
 
 use anyhow::Result;
+use rdkafka::consumer::Consumer;
 use rdkafka::producer::BaseRecord;
 
 use super::*;
@@ -54,4 +55,34 @@ fn no_partition_waits_for_the_others_after_an_interruption() -> Result<()> {
         ensure!(have_advanced || !ends.contains(&BATCHES), "from {paused:?} to {ends:?}");
         Ok(have_advanced)
     })
+}
+
+/// Under a throttle, those downloads can outlast every promotion. A member of the group `trial` keeps it waiting.
+#[test]
+fn a_promotion_and_its_cancellation_download_no_batch_again() -> Result<()> {
+    const BATCH_BYTES: usize = 900_000;
+
+    let (mut source, proxy) = fixture::behind_proxy()?;
+    fill(&mut source, 1, 2, BATCH_BYTES)?;
+    let pair = Pair { source, target: Cluster::start(&nodes(1))? };
+    let link = pair.link(&[])?;
+    pair.wait_for_bounds("orders")?;
+    let member = fixture::member(&pair.target, "trial", "orders")?;
+    member.pause(&member.assignment()?)?;
+    commit(&pair.source, "trial", "orders", 2)?;
+    let copied_bytes = proxy.response_bytes();
+
+    fixture::begin_promotion(&pair.target, &link)?;
+    run(&pair.source, "topic trim orders --before 1 --yes")?;
+    pair.wait_for_bounds("orders")?;
+
+    fixture::begin_promotion(&pair.target, &link)?;
+    Writer::idempotent(&pair.source)?.write("orders", 0, 0..1)?;
+    pair.wait_for_bounds("orders")?;
+
+    drop(member);
+    link.promote()?;
+    let later_bytes = proxy.response_bytes() - copied_bytes;
+    assert!(later_bytes < BATCH_BYTES, "{later_bytes}");
+    link.run(&["verify"])
 }

@@ -19,6 +19,7 @@ use super::options::{LINKED, TopicFilter};
 use super::requests::{POLL_INTERVAL, alter, describe, describe_refreshed};
 use super::verify::compare_topics;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
+use crate::connection::Outage;
 use crate::error::Error;
 use crate::output::{Progress, listed};
 use crate::terminal::Destructive;
@@ -173,9 +174,13 @@ impl Promote {
         let mut least_work = i64::MAX;
         let mut progressed = Instant::now();
         let mut noticed = String::new();
+        let mut outage = Outage::after_response();
 
         loop {
-            let link = describe(client, &self.name).await?;
+            let Some(link) = outage.tolerate(describe(client, &self.name).await)? else {
+                sleep(POLL_INTERVAL).await;
+                continue;
+            };
             let topics = self.remaining(&link);
             if topics.is_empty() && link.is_applied {
                 return Ok(link);
@@ -201,6 +206,7 @@ impl Promote {
                 let began = Instant::now();
                 wait = self.reconcile(client, &topics, latest, &progress).await?;
                 progressed += began.elapsed();
+                outage = Outage::after_response();
             }
 
             let cause = match wait {

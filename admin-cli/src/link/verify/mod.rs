@@ -56,6 +56,9 @@ struct VerifiedPartition {
     differences: u64,
     /// The first five of them.
     examples: Vec<Difference>,
+    /// From before the comparison.
+    #[serde(skip)]
+    unproven_tail_id: i64,
 }
 
 #[derive(Debug, Serialize)]
@@ -213,7 +216,10 @@ pub async fn compare_topics(
 
 async fn confirm_keys(client: &Client, link: &str, topic: &str, partitions: &[VerifiedPartition]) -> Result<(), Error> {
     let equal = partitions.iter().filter(|partition| partition.differences == 0);
-    let ends = equal.map(|it| LinkProperty { key: it.partition.to_string(), value: Some(it.end_offset.to_string()) });
+    let ends = equal.map(|it| LinkProperty {
+        key: it.partition.to_string(),
+        value: Some(format!("{} {}", it.end_offset, it.unproven_tail_id)),
+    });
 
     let request = AlterLinksRequest {
         action: link_action::CONFIRM_KEYS,
@@ -265,6 +271,7 @@ async fn verify(
         not_copied: source_end - end.max(source_start).min(source_end),
         differences: outcome.differences,
         examples: outcome.examples.into_iter().map(|(offset, what)| Difference { offset, what }).collect(),
+        unproven_tail_id: partition.unproven_tail_id,
     })
 }
 

@@ -101,15 +101,15 @@ async fn confirm_keys(host: &dyn LinkHost, link: &Link, request: &AlterLinksRequ
     let topic = copy_id(&host.image(), link, request.topics.first().map_or("", String::as_str))?;
 
     for LinkProperty { key, value } in &request.settings {
-        let (Ok(index), Some(Ok(end))) = (key.parse(), value.as_deref().map(str::parse::<i64>)) else {
-            return Err(ApiError::new(ErrorCode::InvalidRequest, "A partition or an offset is not a number.").into());
+        let value = value.as_deref().unwrap_or_default();
+        let (end, tail_id) = value.split_once(' ').unwrap_or((value, "0"));
+        let (Ok(index), Ok(end), Ok(tail_id)) = (key.parse(), end.parse(), tail_id.parse()) else {
+            let why = "A partition, an offset or an id is not a number.";
+            return Err(ApiError::new(ErrorCode::InvalidRequest, why).into());
         };
 
         if !request.validate_only {
-            gaps::update(host, link, (topic, index), |gaps| {
-                gaps.unverified_end = gaps.unverified_end.filter(|it| *it > end)
-            })
-            .await?;
+            gaps::update(host, link, (topic, index), |gaps| gaps.confirm_keys(end, tail_id)).await?;
         }
     }
     Ok(())

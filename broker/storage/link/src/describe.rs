@@ -11,10 +11,10 @@ use millrace_wire::extensions::{
 };
 
 use crate::comparison::Comparison;
-use crate::differences;
 use crate::findings::summarize;
 use crate::host::LinkHost;
 use crate::reports::{CoordinatorReport, CopyAttempt, PartitionReport, Reports, coordinator};
+use crate::{differences, gaps};
 
 const MAX_FINDINGS: usize = 100;
 
@@ -85,11 +85,14 @@ fn topic(
             let attempt = CopyAttempt { link_version: link.version, copy_version: copy.version, leader_epoch };
             let needs_proof = matches!(copy.state, CopyState::Copying | CopyState::Promoting | CopyState::Failed);
             let verified = report.verified.filter(|verified| needs_proof && verified.attempt == attempt);
+            // A leader stores an unproven tail before it reports a verification, so this image must be the newer one.
+            let gaps = gaps::read(&host.image(), link, led.key()).ok();
             partitions.push(CopiedPartition {
                 promoted_end_offset,
-                is_unverified: needs_proof && verified.is_none(),
+                is_unverified: needs_proof && (verified.is_none() || gaps.is_none()),
                 verified_source_epoch: verified.map_or(-1, |verified| verified.source_epoch),
                 verified_age_ms: verified.map_or(0, |verified| verified.sent_at.elapsed().as_millis() as i64),
+                unproven_tail_id: gaps.map_or(0, |gaps| gaps.unproven_tail_id),
                 ..partition(&led, leader_epoch, report)
             });
         }
@@ -133,6 +136,7 @@ fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) 
         is_unverified: false,
         verified_source_epoch: -1,
         verified_age_ms: 0,
+        unproven_tail_id: 0,
     }
 }
 

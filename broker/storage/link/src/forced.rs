@@ -11,7 +11,7 @@ use millrace_tasks::blocking;
 use millrace_wire::extensions::CopiedPartition;
 use tokio::time::{sleep, timeout};
 
-use crate::context::{Context, copy_ref};
+use crate::context::{Context, copy_ref, promoting};
 use crate::findings::Findings;
 use crate::forced_offsets;
 use crate::left_behind::{self, copied_end};
@@ -80,10 +80,9 @@ fn has_ended(state: CopyState) -> bool {
 
 async fn cancel_overdue(cx: &Context, image: &Image) {
     let began_before_ms = cx.host.now_ms() - PROMOTION_TIMEOUT_MS;
-    let promoting: Vec<_> = image.copies(cx.link.id).filter(|(_, copy)| copy.state == CopyState::Promoting).collect();
 
-    if promoting.iter().any(|(_, copy)| copy.since_ms < began_before_ms) {
-        let copies = promoting.iter().map(|(topic, copy)| copy_ref(topic, copy)).collect();
+    if image.copies(cx.link.id).any(|(_, copy)| copy.state == CopyState::Promoting && copy.since_ms < began_before_ms) {
+        let copies = promoting(image, cx.link.id);
         let reason = format!("the promotion did not end within {} s", PROMOTION_TIMEOUT_MS / 1000);
         // The next round tries again.
         let _ = cx.submit(LinkCommand::CancelPromotion { copies, reason }).await;

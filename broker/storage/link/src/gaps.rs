@@ -27,12 +27,32 @@ pub(crate) struct Gaps {
     pub deleted: Option<Range<i64>>,
     /// Compaction may have removed a tombstone below this offset. Only a comparison of the keys can tell.
     pub unverified_end: Option<i64>,
+    /// Not 0 if compaction may also hide a restore of the source. Each such comparison of the last batch has a new id.
+    #[serde(default)]
+    pub unproven_tail_id: i64,
 }
 
 impl Gaps {
     pub fn doubt_keys(&mut self, end: i64) {
         self.unverified_end = self.unverified_end.max(Some(end));
     }
+
+    pub fn doubt_tail(&mut self, end: i64) {
+        self.doubt_keys(end);
+        self.unproven_tail_id = rand::random_range(1..=i64::MAX);
+    }
+
+    /// The keys below `end` were equal. If the id has changed since, the source may have been restored meanwhile.
+    pub fn confirm_keys(&mut self, end: i64, unproven_tail_id: i64) {
+        if self.unverified_end <= Some(end) && self.unproven_tail_id == unproven_tail_id {
+            self.unverified_end = None;
+            self.unproven_tail_id = 0;
+        }
+    }
+}
+
+pub(crate) fn read(image: &Image, link: &Link, partition: (TopicId, i32)) -> Result<Gaps, LinkError> {
+    documents::read(image, link, &name(partition.0, partition.1))
 }
 
 pub(crate) async fn update(
@@ -71,7 +91,7 @@ pub(crate) async fn forget_deleted_copies(host: &dyn LinkHost, link: &Link) -> R
 pub(crate) fn report(image: &Image, link: &Link, differences: &mut Differences) -> Result<(), LinkError> {
     for (id, index) in partitions(image, link) {
         let Some(topic) = image.topic_by_id(&id) else { continue };
-        let gaps: Gaps = documents::read(image, link, &name(id, index))?;
+        let gaps = read(image, link, (id, index))?;
 
         if let Some(Range { start, end }) = gaps.deleted {
             let records = differences.of(Kind::Records);
@@ -83,7 +103,11 @@ pub(crate) fn report(image: &Image, link: &Link, differences: &mut Differences) 
             records.note(&topic.name, format!("partition {index} skipped records between offsets {start} and {end}"));
         }
         if gaps.unverified_end.is_some() {
-            let what = "compaction may hide a difference from the source, such as a deleted key that is still here";
+            let what = if gaps.unproven_tail_id == 0 || !topic.is_read_only() {
+                "compaction may hide a difference from the source, such as a deleted key that is still here"
+            } else {
+                "compaction may hide a restore of the source, so group offsets wait until the keys are compared"
+            };
             let remedy =
                 "Compare the keys once the copy has caught up. Otherwise the promotion takes the time for that.";
             let command = format!("millrace link verify {}", link.name);
@@ -99,4 +123,33 @@ pub(crate) async fn acknowledge(host: &dyn LinkHost, link: &Link) -> Result<(), 
         update(host, link, partition, |gaps| gaps.deleted = None).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_keys_remove_only_the_doubts_from_before_their_comparison() {
+        let mut gaps = Gaps::default();
+        gaps.doubt_keys(10);
+        gaps.confirm_keys(9, 0);
+        assert_eq!(gaps.unverified_end, Some(10));
+
+        for _ in 0..2 {
+            let earlier = gaps.unproven_tail_id;
+            gaps.doubt_tail(10);
+            gaps.confirm_keys(10, earlier);
+            assert_eq!(gaps.unverified_end, Some(10));
+        }
+
+        gaps.confirm_keys(10, gaps.unproven_tail_id);
+        assert_eq!(gaps, Gaps::default());
+    }
+
+    #[test]
+    fn a_document_may_lack_the_id() {
+        let gaps: Gaps = serde_json::from_str(r#"{"deleted":null,"unverified_end":7}"#).unwrap();
+        assert_eq!(gaps, Gaps { unverified_end: Some(7), ..Gaps::default() });
+    }
 }

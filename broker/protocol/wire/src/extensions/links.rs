@@ -37,6 +37,7 @@ pub mod link_action {
     /// Lets moved groups follow the source again.
     pub const RETURN_GROUPS: i8 = 7;
     /// Reports equal keys in one topic. Each setting has a partition, and the offset before which it was compared.
+    /// A space and the partition's earlier [`super::CopiedPartition::unproven_tail_id`] may follow.
     pub const CONFIRM_KEYS: i8 = 8;
 }
 
@@ -151,6 +152,9 @@ structure! {
         verified_source_epoch: i32 as 1 = -1,
         /// How long ago the leader sent the last fetch that has shown it. The source may have been restored since.
         verified_age_ms: i64 as 2,
+        /// Not 0 if the source has compacted the batch that the leader compared, until the keys are found equal. Each
+        /// such comparison has a new id.
+        unproven_tail_id: i64 as 3,
     }
 }
 

@@ -73,6 +73,9 @@ pub struct LinkedPartition {
     /// Its leader has yet to compare its last batch with the source.
     #[serde(skip)]
     pub is_unverified: bool,
+    /// See [`CopiedPartition::unproven_tail_id`].
+    #[serde(skip)]
+    pub unproven_tail_id: i64,
 }
 
 /// A transaction of the source in a copied partition.
@@ -110,6 +113,7 @@ impl LinkedPartition {
             open_transactions: reported.open.iter().map(transaction).collect(),
             aborted_transactions: reported.aborted.iter().map(transaction).collect(),
             is_unverified: reported.is_unverified,
+            unproven_tail_id: reported.unproven_tail_id,
             error: reported.error,
         }
     }

@@ -71,7 +71,7 @@ pub(super) async fn record_unproven_tail(cx: &Context, slot: &Slot) -> bool {
     }
 
     let end = slot.partition.log_end_offset();
-    let stored = gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.doubt_keys(end)).await;
+    let stored = gaps::update(&*cx.host, &cx.link, slot.partition.key(), |gaps| gaps.doubt_tail(end)).await;
 
     match &stored {
         Ok(()) => slot.accept_unproven_tail(),

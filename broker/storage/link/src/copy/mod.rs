@@ -103,7 +103,7 @@ impl Router {
     fn scan(&mut self, image: &Image) -> bool {
         let host = &self.cx.host;
         let mut former = std::mem::take(&mut self.slots);
-        let mut has_new = false;
+        let mut has_changed = false;
 
         for (topic, copy) in image.copies(self.cx.link.id) {
             let is_promoting = copy.state == CopyState::Promoting;
@@ -113,24 +113,29 @@ impl Router {
 
             for (index, known) in (0..).zip(&topic.partitions).filter(|(_, known)| known.leader == host.id()) {
                 let Ok(partition) = host.replicas().partition_by_id(&topic.id, index) else { continue };
-                if !partition.is_leader() || partition.leader_epoch() != known.leader_epoch {
+                if !partition.is_leader() {
                     continue;
                 }
 
                 let copy = copy_ref(topic, copy);
                 let slot = match former.remove(&partition.key()) {
+                    // Also if the replica has applied the next image already, whose slot may keep the comparison.
                     Some(kept) if kept.is_for(&partition, known.leader_epoch, copy) => kept,
+                    earlier if partition.leader_epoch() != known.leader_epoch => {
+                        has_changed |= earlier.is_some();
+                        continue;
+                    }
                     earlier => {
-                        has_new = true;
-                        let slot = Slot::new(self.cx.clone(), partition, known.leader_epoch, copy);
-                        Arc::new(if is_promoting { slot.for_promotion(earlier.as_deref()) } else { slot })
+                        has_changed = true;
+                        let slot = Slot::new(self.cx.clone(), partition, known.leader_epoch, copy, is_promoting);
+                        Arc::new(slot.replacing(earlier.as_deref()))
                     }
                 };
                 self.slots.insert((topic.id, index), slot);
             }
         }
 
-        has_new || !former.is_empty()
+        has_changed || !former.is_empty()
     }
 
     /// Assigns each slot to the fetcher of its source's leader. False if some have none.

@@ -52,7 +52,13 @@ struct State {
 }
 
 impl Slot {
-    pub fn new(cx: Arc<Context>, partition: Arc<Partition>, leader_epoch: i32, copy: CopyRef) -> Slot {
+    pub fn new(
+        cx: Arc<Context>,
+        partition: Arc<Partition>,
+        leader_epoch: i32,
+        copy: CopyRef,
+        is_promoting: bool,
+    ) -> Slot {
         let state = State {
             copier: Copier::new(partition.clone(), leader_epoch),
             tombstones: TombstoneRule::new(partition.log_end_offset()),
@@ -62,17 +68,17 @@ impl Slot {
             retry_at: Instant::now(),
             backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
         };
-        Slot { cx, partition, leader_epoch, copy, is_promoting: false, state: Arc::new(Mutex::new(state)) }
+        Slot { cx, partition, leader_epoch, copy, is_promoting, state: Arc::new(Mutex::new(state)) }
     }
 
-    /// If the promotion alone has replaced `earlier`, its comparison still holds. Repeating that would download the
-    /// last batch of every partition, which can outlast the promotion under a throttle.
-    pub fn for_promotion(self, earlier: Option<&Slot>) -> Slot {
+    /// Keeps the comparison of `earlier` if only a promotion's start or cancellation has replaced that slot. Repeating it
+    /// would download the last batch of every partition, which can outlast a promotion under a throttle.
+    pub fn replacing(self, earlier: Option<&Slot>) -> Slot {
         let before = CopyRef { version: self.copy.version.wrapping_sub(1), ..self.copy };
         let earlier = earlier.filter(|it| it.is_for(&self.partition, self.leader_epoch - 1, before));
         let state = earlier.map_or(&self.state, |earlier| &earlier.state).clone();
 
-        Slot { is_promoting: true, state, ..self }
+        Slot { state, ..self }
     }
 
     /// Equal for the slots that share a comparison, while one of them exists.
@@ -212,7 +218,7 @@ impl Slot {
         let mut state = self.state.lock();
         let is_continued = matches!(data, SourceData::Records(..) | SourceData::Unchanged);
         if self.is_promoting && state.copier.is_copying() && is_continued {
-            self.report_verified((!state.copier.has_unproven_tail()).then_some(fetch));
+            self.report_verified(&state, Some(fetch));
             self.cx.reports.update(self.partition.key(), |report| report.error = None);
             if bytes > 0 {
                 state.retry_at = Instant::now() + MAX_BACKOFF;
@@ -220,6 +226,8 @@ impl Slot {
             return Ok(());
         }
 
+        // A slot that has been replaced must not append in its successor's epoch.
+        state.copier.set_leader_epoch(self.leader_epoch);
         let retention_ms = state.tombstones.retention_ms(window.retention_ms, end);
         let mut applied = state.copier.on_fetch(position, data, TombstoneWindow { retention_ms, ..window });
         if applied.is_ok() && follows_start && !self.is_promoting {
@@ -241,9 +249,8 @@ impl Slot {
         }
         let missing_marker = state.copier.missing_marker();
         // A diverging epoch leaves the copier's step unchanged.
-        let is_verified = state.copier.is_copying() && !matches!(applied, Err(CopyError::Failed(_)));
-        let needs_keys = self.is_promoting && state.copier.has_unproven_tail();
-        self.report_verified((is_verified && !needs_keys).then_some(fetch));
+        let has_failed = matches!(applied, Err(CopyError::Failed(_)));
+        self.report_verified(&state, (!has_failed).then_some(fetch));
         drop(state);
 
         self.cx.reports.update(self.partition.key(), |report| {
@@ -278,11 +285,12 @@ impl Slot {
 
     fn on_source_change(&self, state: &mut State) {
         state.copier.on_source_change();
-        self.report_verified(None);
+        self.report_verified(state, None);
     }
 
-    /// Call it with the state locked, so that the reports are in the order of the copier's steps.
-    fn report_verified(&self, fetch: Option<SentFetch>) {
+    /// The state's lock keeps the reports in the order of the copier's steps.
+    fn report_verified(&self, state: &State, fetch: Option<SentFetch>) {
+        let fetch = fetch.filter(|_| state.copier.is_copying() && !state.copier.has_unproven_tail());
         let attempt = CopyAttempt {
             link_version: self.cx.link.version,
             copy_version: self.copy.version,

@@ -1,6 +1,6 @@
 //! How long a copy may have been behind when it passes offsets that the source has compacted.
 
-/// Of one partition in one leader epoch.
+/// Of one partition on one leader.
 #[derive(Debug)]
 pub(super) struct TombstoneRule {
     /// The log was empty, and has not caught up since.

@@ -25,6 +25,11 @@ impl LocalEnds {
         self.partition(topic, index).filter(|partition| !partition.is_unverified)
     }
 
+    /// As [`LocalEnds::verified`], but also `None` while compaction may hide a restore of the source.
+    pub fn proven(&self, topic: &TopicImage, index: i32) -> Option<&CopiedPartition> {
+        self.verified(topic, index).filter(|partition| partition.unproven_tail_id == 0)
+    }
+
     /// Marks the partitions as unverified whose source has had an election since they were compared. Their leaders may
     /// not know that yet, because a fetch from a dead broker ends only with a timeout.
     pub fn distrust_former_leaders(&mut self, source: &MetadataResponse) {

@@ -4,7 +4,7 @@
 //! Locate ─▶ ReadTail ─▶ Compare ◀─▶ Probe
 //!    └─────────────────────┴─▶ Copy          OFFSET_OUT_OF_RANGE leads back to Locate
 //! ```
-//! The log end offset is the only checkpoint. A copier serves one leader epoch, and ignores a response unless it still
+//! The log end offset is the only checkpoint. A copier serves one leader, and ignores a response unless it still
 //! needs the request that the response belongs to.
 
 use std::sync::Arc;
@@ -111,6 +111,11 @@ impl Copier {
             missing_marker: None,
             has_unproven_tail: false,
         }
+    }
+
+    /// Keeps the comparison with the source. This broker must have led the partition in every epoch in between.
+    pub fn set_leader_epoch(&mut self, leader_epoch: i32) {
+        self.leader_epoch = leader_epoch;
     }
 
     /// As of the last response.

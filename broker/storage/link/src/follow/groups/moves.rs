@@ -33,9 +33,15 @@ pub(super) fn check_source(pass: Pass<'_>, samples: &Samples, id: &str) -> Resul
     }
 
     for (name, index, _) in group.offsets.iter() {
-        let copy = pass.copy(name).filter(|topic| is_followed(topic));
-        if copy.and_then(|topic| pass.ends.partition(topic, index)).is_some_and(|it| it.is_unverified) {
+        let topic = pass.copy(name).filter(|topic| is_followed(topic));
+        let Some(copy) = topic.and_then(|topic| pass.ends.partition(topic, index)) else { continue };
+
+        if copy.is_unverified {
             return Err(waits(id, &format!("the link has not yet compared {name}-{index} with the source")));
+        }
+        if copy.unproven_tail_id != 0 {
+            let command = format!("millrace link verify {}", pass.cx.link.name);
+            return Err(waits(id, &format!("the keys of {name}-{index} must be compared; run `{command}`")));
         }
     }
     if let Some(topic) = samples.delayed(pass, id).next() {

@@ -106,7 +106,7 @@ impl OffsetPlanner<'_> {
         });
         let wanted = if self.complete.contains(&topic.id) { Some(current) } else { allowed };
         // An offset of another history would skip records of the copy.
-        let wanted = wanted.filter(|_| !copy.is_unverified);
+        let wanted = wanted.filter(|_| self.pass.ends.proven(topic, index).is_some());
 
         // Without an offset in the log, a consumer would start at its end by default.
         let start = copy.log_start_offset.min(current.offset);
@@ -120,7 +120,7 @@ impl OffsetPlanner<'_> {
 
     /// Without topic ids, only its end shows that the source has lost a topic, and the offsets with it.
     fn is_intact(&self, topic: &TopicImage, index: i32) -> bool {
-        let Some(copy) = self.pass.ends.verified(topic, index) else { return false };
+        let Some(copy) = self.pass.ends.proven(topic, index) else { return false };
 
         let source = self.pass.snapshot.ends.get(&topic.name, index);
         let has_id = topic.copy.as_ref().is_some_and(|copy| !copy.source_id.is_zero());
