@@ -1,15 +1,18 @@
 //! `millrace consume`.
 
 mod decoding;
+mod group_offsets;
 mod printer;
+mod topic_changes;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
+use futures::StreamExt;
 use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
-use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
+use millrace_client::{Client, Event, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::messages::MetadataResponse;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -21,8 +24,10 @@ use crate::records::{AutoCreate, Bounds, Position, between};
 use crate::terminal::Stop;
 use crate::text::some;
 use decoding::DecodeOptions;
+use group_offsets::GroupOffsets;
 pub use printer::PrintOptions;
 use printer::Printer;
+use topic_changes::added_partitions;
 
 /// The heartbeat and commit interval.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -149,11 +154,16 @@ impl Consume {
         let mut passed = 0;
         let mut idle = IdleTimer::new(self.idle, &reader);
         let mut unread = pin!(unread());
+        let mut added = pin!(added_partitions(client, metadata));
 
         loop {
             let portions = tokio::select! {
                 () = &mut unread => None,
                 () = idle.expired() => None,
+                Some(starts) = added.next(), if self.follow && self.partitions.is_empty() => {
+                    reader.add(between(&starts, &Offsets::new()));
+                    continue;
+                }
                 portions = reader.poll() => portions?,
             };
             let Some(portions) = portions else {
@@ -257,16 +267,20 @@ impl GroupConsumer {
             joined = joining => joined?,
         };
 
+        let mut offsets = GroupOffsets::default();
+
         loop {
-            let mut printed = Offsets::new();
-            let halt = self.share(client, &mut member, &partitions, &mut printed).await;
-            let committed = if printed.is_empty() { Ok(true) } else { member.commit(&printed).await };
+            let halt = self.share(client, &mut member, &partitions, &mut offsets).await;
+            let mut committed = offsets.commit(&mut member).await;
             if matches!(halt, Ok(StopReason::Rebalance)) {
-                partitions = tokio::select! {
-                    () = self.stop.asked() => return Err(Error::Interrupted),
-                    joined = member.rejoin() => joined?,
-                };
+                partitions = self.rejoin(&mut member).await?;
                 continue;
+            }
+
+            if matches!((&halt, &committed), (Ok(StopReason::Done), Ok(false))) {
+                partitions = self.rejoin(&mut member).await?;
+                let has_all = offsets.refresh(&member, &partitions).await?;
+                committed = offsets.commit(&mut member).await.map(|is_committed| is_committed && has_all);
             }
 
             // Always leave, so that the other members need not wait for a session timeout.
@@ -282,25 +296,59 @@ impl GroupConsumer {
         }
     }
 
-    /// Prints the assigned partitions until consuming stops. `printed` holds the uncommitted offsets.
+    async fn rejoin(&mut self, member: &mut GroupMember) -> Result<BTreeSet<TopicPartition>, Error> {
+        tokio::select! {
+            () = self.stop.asked() => Err(Error::Interrupted),
+            joined = member.rejoin() => Ok(joined?),
+        }
+    }
+
+    /// Where each partition of `bounds` starts.
+    async fn starts(
+        &self,
+        client: &Client,
+        metadata: &MetadataResponse,
+        bounds: &Bounds,
+        offsets: &mut GroupOffsets,
+    ) -> Result<Offsets, Error> {
+        let mut starts = bounds.find(client, metadata, self.subcommand.from).await?;
+
+        for (partition, start) in &mut starts {
+            let (begin, end) = bounds.0[partition];
+            match offsets.get(partition) {
+                Some(offset) if offset <= end => *start = offset,
+                Some(from) => {
+                    (client.config().on_event)(Event::OffsetReset { partition: partition.clone(), from, to: begin });
+                    *start = begin;
+                }
+                // After a rebalance, the end or an age would be a later offset.
+                None if self.subcommand.from != Position::Begin => offsets.set(partition.clone(), *start),
+                None => {}
+            }
+        }
+        Ok(starts)
+    }
+
+    /// Prints the assigned partitions until consuming stops.
     async fn share(
         &mut self,
         client: &Client,
         member: &mut GroupMember,
         partitions: &BTreeSet<TopicPartition>,
-        printed: &mut Offsets,
+        offsets: &mut GroupOffsets,
     ) -> Result<StopReason, Error> {
+        offsets.refresh(member, partitions).await?;
         let metadata = client.topics(&self.subcommand.topics).await?;
         let mine = |topic: &str, partition| partitions.contains(&(topic.to_owned(), partition));
         let bounds = Bounds::of(client, &metadata, mine).await?;
-        let mut from = bounds.find(client, &metadata, self.subcommand.from).await?;
-        resume_from_committed(&mut from, &member.committed().await?);
+        let from = self.starts(client, &metadata, &bounds, offsets).await?;
 
         let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());
         let mut beat = tokio::time::interval(HEARTBEAT_INTERVAL);
         let mut idle = IdleTimer::new(self.subcommand.idle, &reader);
         let mut unread = pin!(unread());
+        let mut added = pin!(added_partitions(client, metadata));
 
         loop {
             tokio::select! {
@@ -309,12 +357,13 @@ impl GroupConsumer {
                 () = &mut unread => return Ok(StopReason::Done),
                 () = idle.expired() => return Ok(StopReason::Done),
                 _ = beat.tick() => {
-                    let stays = (printed.is_empty() || member.commit(printed).await?) && member.heartbeat().await?;
+                    let stays = offsets.commit(member).await? && member.heartbeat().await?;
                     if !stays {
                         return Ok(StopReason::Rebalance);
                     }
-                    printed.clear();
                 }
+                // The join of the group's leader starts a rebalance.
+                Some(_) = added.next(), if self.subcommand.follow => return Ok(StopReason::Rebalance),
                 // A member without partitions waits for another member to leave.
                 portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
                     let Some(portions) = portions? else {
@@ -326,7 +375,7 @@ impl GroupConsumer {
                         let decoded = self.printer.decode(&mut portion, &mut portions).await;
                         let end = self.printer.print(&portion)?;
                         idle.record(&portion);
-                        printed.insert(portion.partition, end.unwrap_or(portion.next_offset));
+                        offsets.set(portion.partition, end.unwrap_or(portion.next_offset));
                         if end.is_some() {
                             return Ok(StopReason::Done);
                         }

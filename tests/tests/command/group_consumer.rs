@@ -1,11 +1,14 @@
 //! `millrace consume --group` is a regular group member.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
+use kafka_protocol::messages::{GroupId, LeaveGroupRequest};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::proc::{signal, wait_for};
 use millrace_tests::harness::{Broker, Peer, Spec};
+use millrace_tests::raw::Conn;
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -25,6 +28,106 @@ fn committed_offsets_are_shared_with_other_clients() -> anyhow::Result<()> {
     assert_eq!(run("millrace consume t --group g"), "");
     assert_eq!(run("millrace consume t --group other --from 9"), "10\n");
     broker.stop().map(|_| ())
+}
+
+/// Consumes `records` of 1 KB as the group `g`, and calls `meanwhile` while the output's pipe is full.
+fn consume_slowly(
+    broker: &Broker,
+    records: usize,
+    meanwhile: impl FnOnce() -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let home = broker.spec.dir.path();
+    shell(home, &broker.addr(), &format!("seq -f %01000.0f {records} | millrace produce t"));
+
+    let mut member =
+        command(home, &broker.addr(), "exec millrace consume t --group g").stdout(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(member.stdout.take().unwrap()).lines().map_while(Result::ok).peekable();
+    lines.peek();
+    meanwhile()?;
+
+    let numbers: Vec<usize> = lines.map(|line| line.parse().unwrap()).collect();
+    assert!(member.wait()?.success());
+    assert!(numbers.iter().copied().eq(1..=records), "{} records", numbers.len());
+    Ok(())
+}
+
+#[test]
+fn records_that_arrive_during_a_run_are_left_for_the_next() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t");
+
+    consume_slowly(&broker, 3500, || {
+        run("echo later | millrace produce t");
+        Ok(())
+    })?;
+    assert_eq!(run("millrace consume t --group g"), "later\n");
+    broker.stop().map(drop)
+}
+
+/// The test removes the member as its session timeout would.
+#[test]
+fn a_member_that_a_slow_reader_has_blocked_repeats_nothing() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t");
+
+    for records in [500, 3500] {
+        consume_slowly(&broker, records, || {
+            let groups: Value = serde_json::from_str(&run("millrace group describe g -o json"))?;
+            let id = groups[0]["members"][0]["id"].as_str().unwrap().to_owned();
+            let request = LeaveGroupRequest::default().with_group_id(GroupId("g".into())).with_member_id(id.into());
+            assert_eq!(Conn::open(broker.port())?.request(1, &request)?.error_code, 0);
+            Ok(())
+        })?;
+        assert_eq!(run("millrace consume t --group g"), "");
+    }
+    broker.stop().map(drop)
+}
+
+#[test]
+fn a_start_at_the_end_is_committed_and_an_offset_beyond_it_is_reset() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t; echo before | millrace produce t");
+
+    assert_eq!(run("millrace consume t --group g --from end"), "");
+    run("echo after | millrace produce t");
+    assert_eq!(run("millrace consume t --group g --from end"), "after\n");
+
+    assert_eq!(Conn::open(broker.port())?.commit("g", "t", 100)?, 0);
+    assert_eq!(run("millrace consume t --group g 2> warnings"), "before\nafter\n");
+    assert!(run("cat warnings").contains("no longer has offset 100"));
+    broker.stop().map(drop)
+}
+
+#[test]
+fn following_finds_new_partitions_and_warns_of_a_recreated_topic() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let home = broker.spec.dir.path();
+    let run = |line: &str| shell(home, &broker.addr(), line);
+    let wait_for_text = |file: &str, text: &str| {
+        wait_for(text, TIMEOUT, || Ok(std::fs::read_to_string(home.join(file))?.contains(text).then_some(())))
+    };
+    run("millrace topic create t; echo one | millrace produce t; touch alone member");
+
+    let mut alone = command(home, &broker.addr(), "exec millrace consume t --follow &> alone").spawn()?;
+    let mut member = command(home, &broker.addr(), "exec millrace consume t -g g --follow -n 2 > member").spawn()?;
+    wait_for_text("alone", "one")?;
+    wait_for_text("member", "one")?;
+
+    run("millrace topic alter t -p 2 --yes; echo two | millrace produce t -p 1");
+    wait_for_text("alone", "two")?;
+    wait_for_text("member", "two")?;
+    assert!(member.wait()?.success());
+
+    signal(alone.id(), Signal::STOP)?;
+    run("millrace topic delete t --yes; millrace topic create t -p 2; seq 2 | millrace produce t -p 0");
+    signal(alone.id(), Signal::CONT)?;
+    let warned = wait_for_text("alone", "topic t was recreated");
+    alone.kill()?;
+    alone.wait()?;
+    warned.and(broker.stop().map(drop))
 }
 
 /// The coordinator is killed, and the member rejoins at the new one.

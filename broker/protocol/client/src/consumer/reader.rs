@@ -42,7 +42,8 @@ pub struct FetchRange {
 pub struct PartitionRecords {
     pub partition: TopicPartition,
     pub records: Vec<Record>,
-    /// The next fetch offset. Control batches and compaction can put it beyond the last record's successor.
+    /// The next fetch offset, at most the range's end. Control batches and compaction can put it beyond the last record's
+    /// successor.
     pub next_offset: i64,
     /// Whether the log lacks an offset of this range, as after compaction. Markers and aborted records are no gaps.
     pub has_gaps: bool,
@@ -92,12 +93,10 @@ pub struct PartitionReader {
 
 impl PartitionReader {
     pub fn new(client: &Client, ranges: Vec<FetchRange>, isolation: IsolationLevel) -> PartitionReader {
-        let position =
-            |FetchRange { partition, from, to }| (partition, Position { offset: from, to, ..Position::default() });
         let mut reader = PartitionReader {
             client: client.clone(),
             isolation,
-            positions: ranges.into_iter().map(position).collect(),
+            positions: BTreeMap::new(),
             paused: BTreeSet::new(),
             leaders: BTreeMap::new(),
             busy_leaders: BTreeSet::new(),
@@ -108,9 +107,18 @@ impl PartitionReader {
             has_backlog: watch::Sender::new(false),
         };
 
-        reader.remove_finished();
-        reader.update_backlog();
+        reader.add(ranges);
         reader
+    }
+
+    /// Replaces the range of a partition that has one.
+    pub fn add(&mut self, ranges: Vec<FetchRange>) {
+        for FetchRange { partition, from, to } in ranges {
+            self.positions.insert(partition, Position { offset: from, to, ..Position::default() });
+        }
+
+        self.remove_finished();
+        self.update_backlog();
     }
 
     /// Whether the partition has not reached the end of its range.
@@ -374,6 +382,7 @@ impl Position {
 
         if let Some(to) = self.to {
             records.retain(|record| record.offset < to);
+            next_offset = next_offset.min(to);
         }
         Ok((next_offset > from).then_some(PartitionRecords { partition, records, next_offset, has_gaps }))
     }
