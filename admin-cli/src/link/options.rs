@@ -144,7 +144,24 @@ impl TopicFilter {
 
 /// A topic's name has no comma, so one separates patterns, as in a link's settings.
 fn whole_name(text: &str) -> Result<Regex, regex::Error> {
-    let pattern = if text.contains('{') { text.to_owned() } else { text.replace(',', "|") };
+    let mut is_in_braces = false;
+    let parts = text.split(|c: char| {
+        is_in_braces = c == '{' || (is_in_braces && c != '}');
+        c == ',' && !is_in_braces
+    });
+
+    let pattern = Vec::from_iter(parts.map(str::trim)).join("|");
     Regex::new(&pattern)?;
     Regex::new(&format!("^(?:{pattern})$"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_comma_separates_patterns_unless_it_is_in_a_repetition() {
+        let pattern = whole_name("a{1,2}, b").unwrap();
+        assert_eq!(["a", "aa", "aaa", "b"].map(|name| pattern.is_match(name)), [true, true, false, true]);
+    }
 }

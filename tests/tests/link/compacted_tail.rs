@@ -3,6 +3,7 @@
 use kafka_protocol::protocol::Request;
 use millrace_tests::harness::Dir;
 use millrace_wire::extensions::AlterLinksRequest;
+use rdkafka::producer::BaseRecord;
 
 use super::fixture::{holds, names, restore_disk, save_disk, wait_for_finding, wait_for_offset};
 use super::*;
@@ -38,6 +39,12 @@ impl Table {
             writer.write("table", 0, *key..key + 1)?;
         }
         until("the compaction", || Ok(read(source, "table", Isolation::Committed)?.len() == remaining))
+    }
+
+    fn delete(&self, key: &str) -> Result<()> {
+        let writer = Writer::with(&self.pair.source, &[])?;
+        writer.send(BaseRecord::to("table").key(key))?;
+        writer.flush()
     }
 
     fn resume(&self) -> Result<()> {
@@ -116,5 +123,23 @@ fn keys_that_were_equal_before_a_restore_allow_no_promotion() -> Result<()> {
 
     let output = verify.wait_with_output()?;
     assert!(output.status.success(), "{}", printed(&output));
+    names(&table.pair.target, "link promote old --yes", 1, "table-0 differs")
+}
+
+#[test]
+fn a_tombstone_that_only_the_copy_has_allows_no_promotion() -> Result<()> {
+    // Both sides keep the value.
+    let mut table = Table::copied_to(Cluster::start(&nodes(1))?)?;
+    table.link.run(&["alter", "-c", "topic.config.min.compaction.lag.ms=3600000"])?;
+    let saved = save_disk(&mut table.pair.source)?;
+    table.delete("0")?;
+    table.pair.wait_for_bounds("table")?;
+
+    table.link.run(&["pause"])?;
+    restore_disk(&mut table.pair.source, &saved)?;
+    table.write(&[11, 11, 12], 4)?;
+    table.resume()?;
+
+    names(&table.pair.target, "link verify old", 6, "offset 2: the source lacks the record")?;
     names(&table.pair.target, "link promote old --yes", 1, "table-0 differs")
 }

@@ -64,6 +64,22 @@ fn an_input_offset_waits_for_results_in_a_topic_that_the_source_hides() -> Resul
 }
 
 #[test]
+fn a_move_deletes_the_offset_of_a_trial_run_that_also_read_a_local_topic() -> Result<()> {
+    let mut pair = filled(&["orders", "returns"])?;
+    pair.link(&[])?;
+    follow(&pair, &["billing"])?;
+    pair.wait_for_bounds("returns")?;
+    fill(&mut pair.target, &["local"])?;
+    commit(&pair.target, "billing", "local", 5)?;
+    commit(&pair.target, "billing", "returns", 70)?;
+
+    run(&pair.target, "link move-group old billing --max-wait 20")?;
+    assert_eq!(committed(&pair.target, "billing", "returns")?, Some(-1));
+    assert_eq!(committed(&pair.target, "billing", "local")?, Some(5));
+    Ok(())
+}
+
+#[test]
 fn a_move_with_one_bad_name_moves_no_group() -> Result<()> {
     let pair = filled(&["orders", "uncopied"])?;
     commit(&pair.source, "excluded", "orders", 10)?;

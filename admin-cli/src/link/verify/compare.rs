@@ -1,10 +1,11 @@
 //! Compares the records of a partition and its copy, in offset order.
 //!
 //! Either side may lack a record of a compacted topic, if it has a later committed one with that key, or if the record was
-//! aborted, deleted by a tombstone, or is a transaction marker.
+//! aborted, deleted by a tombstone, or is a transaction marker. `tombstones` checks the tombstones that a side lacks.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
 
 use millrace_records::OwnedRecord;
 
@@ -19,7 +20,7 @@ pub enum Side {
 }
 
 impl Side {
-    fn other(self) -> Side {
+    pub fn other(self) -> Side {
         if self == Side::Source { Side::Copy } else { Side::Source }
     }
 }
@@ -29,6 +30,24 @@ impl Side {
 pub struct Entry {
     pub record: OwnedRecord,
     pub kind: Kind,
+}
+
+impl Entry {
+    pub fn key_hash(&self) -> Option<u64> {
+        static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+        self.record.key.as_ref().map(|key| HASHER.hash_one(key))
+    }
+
+    pub fn write(&self) -> Write {
+        Write { offset: self.record.offset, is_tombstone: self.record.value.is_none() }
+    }
+}
+
+/// A record of a key. The later one is the greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Write {
+    pub offset: i64,
+    pub is_tombstone: bool,
 }
 
 /// Producer ids are those of the source.
@@ -56,18 +75,17 @@ impl Outcome {
         self.examples.truncate(MAX_EXAMPLES);
     }
 
-    fn add_missing(&mut self, offset: i64, present: Side) {
+    pub fn add_missing(&mut self, offset: i64, present: Side) {
         self.add(offset, if present == Side::Source { COPY_LACKS } else { "the source lacks the record" });
     }
 }
 
 pub struct Comparison {
     is_compacted: bool,
-    hasher: RandomState,
     /// By the side that has it and its key's hash: the last record that the other side lacks without a reason so far.
-    unexplained: HashMap<(Side, u64), i64>,
+    unexplained: HashMap<(Side, u64), Write>,
     /// By side and producer: such records of a transaction whose outcome is not known yet.
-    undecided: HashMap<(Side, i64), HashMap<u64, i64>>,
+    undecided: HashMap<(Side, i64), HashMap<u64, Write>>,
     /// By side and producer: the keys whose records before an offset are explained if its transaction commits.
     tentative: HashMap<(Side, i64), HashMap<(Side, u64), i64>>,
     outcome: Outcome,
@@ -77,7 +95,6 @@ impl Comparison {
     pub fn new(is_compacted: bool) -> Comparison {
         Comparison {
             is_compacted,
-            hasher: RandomState::new(),
             unexplained: HashMap::new(),
             undecided: HashMap::new(),
             tentative: HashMap::new(),
@@ -106,13 +123,12 @@ impl Comparison {
 
         self.observe(side, entry);
         // A cleaner removes a record without a key.
-        let Some(key) = entry.record.key.as_ref().map(|key| self.hasher.hash_one(key)) else { return };
+        let Some(key) = entry.key_hash() else { return };
         match entry.kind {
             Kind::Marker { .. } => {}
-            _ if entry.record.value.is_none() => self.explain((side, key), side, entry),
-            Kind::Plain => _ = self.unexplained.insert((side, key), offset),
+            Kind::Plain => _ = self.unexplained.insert((side, key), entry.write()),
             Kind::Transactional { producer_id } => {
-                self.undecided.entry((side, producer_id)).or_default().insert(key, offset);
+                self.undecided.entry((side, producer_id)).or_default().insert(key, entry.write());
             }
         }
     }
@@ -124,17 +140,19 @@ impl Comparison {
             return;
         }
 
-        match (entry.kind, &entry.record.key) {
+        match (entry.kind, entry.key_hash()) {
             (Kind::Marker { producer_id, is_commit }, _) => {
                 let records = self.undecided.remove(&(side, producer_id)).filter(|_| is_commit).unwrap_or_default();
-                self.unexplained.extend(records.into_iter().map(|(key, offset)| ((side, key), offset)));
+                for (key, write) in records {
+                    self.unexplained.entry((side, key)).and_modify(|last| *last = write.max(*last)).or_insert(write);
+                }
 
                 let explained = self.tentative.remove(&(side, producer_id)).filter(|_| is_commit).unwrap_or_default();
                 for ((side, key), offset) in explained {
                     self.forget(side, key, offset);
                 }
             }
-            (_, Some(key)) => self.explain((side.other(), self.hasher.hash_one(key)), side, entry),
+            (_, Some(key)) => self.explain((side.other(), key), side, entry),
             (_, None) => {}
         }
     }
@@ -150,12 +168,12 @@ impl Comparison {
     }
 
     fn forget(&mut self, side: Side, key: u64, before: i64) {
-        if self.unexplained.get(&(side, key)).is_some_and(|offset| *offset < before) {
+        if self.unexplained.get(&(side, key)).is_some_and(|write| write.offset < before) {
             self.unexplained.remove(&(side, key));
         }
 
         for (_, records) in self.undecided.iter_mut().filter(|((of, _), _)| *of == side) {
-            if records.get(&key).is_some_and(|offset| *offset < before) {
+            if records.get(&key).is_some_and(|write| write.offset < before) {
                 records.remove(&key);
             }
         }
@@ -165,10 +183,16 @@ impl Comparison {
         !self.unexplained.is_empty() || !self.undecided.is_empty()
     }
 
+    /// Removes the committed tombstones that only `side` has, and returns their offsets by key.
+    pub fn take_tombstones(&mut self, side: Side) -> HashMap<u64, i64> {
+        let tombstones = self.unexplained.extract_if(|(of, _), write| *of == side && write.is_tombstone);
+        tombstones.map(|((_, key), write)| (key, write.offset)).collect()
+    }
+
     /// Records below `start` have been deleted meanwhile, and do not count.
     pub fn finish(mut self, start: i64) -> Outcome {
-        for ((side, _), offset) in self.unexplained.into_iter().filter(|(_, offset)| *offset >= start) {
-            self.outcome.add_missing(offset, side);
+        for ((side, _), write) in self.unexplained.into_iter().filter(|(_, write)| write.offset >= start) {
+            self.outcome.add_missing(write.offset, side);
         }
         self.outcome
     }
@@ -205,6 +229,7 @@ mod tests {
         comparison.only(Side::Copy, &put(1, "deleted"));
         comparison.only(Side::Copy, &entry(2, "deleted", None, Kind::Plain));
 
+        assert_eq!(Vec::from_iter(comparison.take_tombstones(Side::Copy).into_values()), [2]);
         assert_eq!(comparison.finish(0).examples, [(0, "the source lacks the record")]);
     }
 
@@ -234,6 +259,7 @@ mod tests {
             }
             comparison.both(&marker, &marker);
 
+            assert_eq!(comparison.take_tombstones(Side::Copy).len(), usize::from(value.is_none() && is_commit));
             assert_eq!(comparison.finish(0).differences, u64::from(!is_commit), "{value:?}");
         }
     }

@@ -2,6 +2,9 @@
 
 mod compare;
 mod cursor;
+mod tombstones;
+
+use std::collections::HashMap;
 
 use clap::Args;
 use millrace_admin::links::{LinkedPartition, LinkedTopic};
@@ -12,6 +15,7 @@ use serde::Serialize;
 
 use self::compare::{COPY_LACKS, Comparison, Outcome, Side};
 use self::cursor::{Cursor, Target};
+use self::tombstones::MissingTombstones;
 use super::comparison::{self, LONG_WAIT};
 use super::options::{LINKED, TopicFilter};
 use super::requests::{alter, describe, describe_refreshed, patient_broker};
@@ -246,7 +250,7 @@ async fn verify(
     let source_end = source.source_end;
 
     let end = copied_end.min(source.end);
-    let mut outcome = compare(&mut source, &mut copy, end, is_compacted).await?;
+    let mut outcome = compare(target, &mut source, &mut copy, end, is_compacted).await?;
     if topic.is_promoted() && is_compacted && copy.end > copied_end {
         for (_, what) in outcome.examples.iter_mut().filter(|(_, what)| *what == COPY_LACKS) {
             *what = "the copy lacks the record, whose key may have been deleted after the promotion";
@@ -276,6 +280,7 @@ async fn verify(
 }
 
 async fn compare<'a>(
+    target: Target<'a>,
     source: &mut Cursor<'a>,
     copy: &mut Cursor<'a>,
     end: i64,
@@ -318,5 +323,24 @@ async fn compare<'a>(
         }
     }
 
-    Ok(comparison.finish(start))
+    let tombstones = [Side::Source, Side::Copy].map(|side| (side, comparison.take_tombstones(side)));
+    let mut outcome = comparison.finish(start);
+    for (side, offsets) in tombstones.into_iter().filter(|(_, offsets)| !offsets.is_empty()) {
+        for offset in needed_tombstones(Cursor::open(target, side.other()).await?, offsets).await? {
+            outcome.add_missing(offset, side);
+        }
+    }
+    Ok(outcome)
+}
+
+/// The offsets of those tombstones whose keys have an earlier value on the side that lacks them.
+async fn needed_tombstones(mut cursor: Cursor<'_>, offsets: HashMap<u64, i64>) -> Result<Vec<i64>, Error> {
+    let mut tombstones = MissingTombstones::new(offsets);
+
+    while let Some(offset) = cursor.peek(0).await?.map(|entry| entry.record.offset)
+        && let Some(entry) = cursor.pop_at(offset)
+    {
+        tombstones.observe(&entry);
+    }
+    Ok(tombstones.finish())
 }
