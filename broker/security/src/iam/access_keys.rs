@@ -10,7 +10,6 @@
 //! Only `AccessKeys` is required. A user can have several keys, for rotation. A `PolicyDocument` beside a key also belongs
 //! to the user, but disappears with that key. `ClusterArn` or any policy turns policies on: a user without one then needs an ACL.
 
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -92,14 +91,14 @@ impl Signer {
     }
 }
 
-/// The access key that a connection authenticated with.
+/// The access key that a connection or a request authenticated with.
 pub struct AuthenticatedKey {
     keys: Arc<AccessKeys>,
     id: String,
     user: Arc<str>,
     fingerprint: hmac::Tag,
-    /// The [`AccessKeys::version`] at which the key was last found valid.
-    valid_at: Cell<Option<u64>>,
+    /// The [`AccessKeys::version`] at which the key was last found valid. `u64::MAX` before the first check.
+    valid_at: AtomicU64,
 }
 
 impl fmt::Debug for AuthenticatedKey {
@@ -115,7 +114,7 @@ impl AuthenticatedKey {
             id: id.to_owned(),
             user,
             fingerprint: signer.fingerprint(),
-            valid_at: Cell::new(None),
+            valid_at: AtomicU64::new(u64::MAX),
         }
     }
 
@@ -123,15 +122,24 @@ impl AuthenticatedKey {
         &self.user
     }
 
-    /// Whether the key would still authenticate the user. One atomic load unless the file has changed.
+    /// Whether the file still has the key, with the same user and secret.
+    pub fn is_unchanged(&self) -> bool {
+        let (user, signer) = self.keys.find(&self.id);
+        user.as_ref() == Some(&self.user) && signer.fingerprint().as_ref() == self.fingerprint.as_ref()
+    }
+
+    /// Whether the key would still authenticate a Kafka client. Two atomic loads unless the file has changed.
     pub(crate) fn is_valid(&self) -> bool {
-        let version = Some(self.keys.version());
-        if self.valid_at.get() != version {
-            let (user, signer) = self.keys.find(&self.id);
-            let same = user.as_ref() == Some(&self.user) && signer.fingerprint().as_ref() == self.fingerprint.as_ref();
-            self.valid_at.set(version.filter(|_| same && self.keys.allows_connect(&self.user)));
+        let version = self.keys.version();
+        if self.valid_at.load(Ordering::Relaxed) == version {
+            return true;
         }
-        self.valid_at.get() == version
+
+        let is_valid = self.is_unchanged() && self.keys.allows_connect(&self.user);
+        if is_valid {
+            self.valid_at.store(version, Ordering::Relaxed);
+        }
+        is_valid
     }
 }
 

@@ -20,6 +20,6 @@ pub use crate::compat::in_iam::*;
 mod tests;
 mod wildcard;
 
+pub(crate) use access_keys::IamDecision;
 pub(crate) use access_keys::Signer;
-pub use access_keys::{AccessKeys, AccessKeysError};
-pub(crate) use access_keys::{AuthenticatedKey, IamDecision};
+pub use access_keys::{AccessKeys, AccessKeysError, AuthenticatedKey};

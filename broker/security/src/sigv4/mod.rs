@@ -4,6 +4,7 @@ mod canonical;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HOST, InvalidHeaderValue};
@@ -16,7 +17,7 @@ pub(crate) use self::canonical::{
     ALGORITHM, DAY_LEN, TERMINATOR, encode, format_timestamp, parse_timestamp, signature, string_to_sign,
 };
 pub use self::canonical::{AwsCredentials, Request, hash};
-use crate::iam::{AccessKeys, Signer};
+use crate::iam::{AccessKeys, AuthenticatedKey, Signer};
 use crate::principal::Principal;
 
 const DATE: &str = "x-amz-date";
@@ -88,6 +89,12 @@ impl<'a> Authorization<'a> {
             return Err(SignatureError::Malformed("SignedHeaders is not sorted"));
         }
         keys.find(self.key_id).0.map(drop).ok_or(SignatureError::UnknownKey)
+    }
+
+    /// The key that the request names. Take it before [`Authorization::verify`], so that it cannot have a later secret.
+    pub fn key(&self, keys: &Arc<AccessKeys>) -> Option<AuthenticatedKey> {
+        let (user, signer) = keys.find(self.key_id);
+        user.map(|user| AuthenticatedKey::new(keys, self.key_id, user, &signer))
     }
 
     /// Returns the user of the access key.

@@ -2,11 +2,14 @@
 
 import base64
 import hashlib
+import json
 import os
 import subprocess
+from contextlib import suppress
 from pathlib import Path
 
-from botocore.exceptions import ClientError
+from botocore.exceptions import BotoCoreError, ClientError
+from test_secured_support import replace_private
 from test_support import BROKERS, ENDPOINTS, client, control, fails, millrace, wait_for
 from test_video_support import (
     ARCHIVE,
@@ -16,6 +19,7 @@ from test_video_support import (
     Upload,
     cluster,
     create,
+    fragments,
     get_media,
     hashes,
     listed,
@@ -24,6 +28,7 @@ from test_video_support import (
     selector,
     split,
 )
+from urllib3.exceptions import HTTPError
 
 HEADER, CLUSTERS = split(recording())
 DENIED = "AccessDeniedException"
@@ -145,6 +150,25 @@ def policies_do_not_apply_to_a_session_url():
     os.environ.update(keys, AWS_ENDPOINT_URL=secure)
     assert millrace("video", "put", "door", "4-libx264-160x120.mkv", "--start", f"@{START}000").returncode == 0
     assert millrace("video", "frames", "door").returncode == 4
+
+
+def policies_do_not_outlast_the_key_of_a_call():
+    user("admin").create_stream(StreamName="gate", DataRetentionInHours=1)
+    upload = Upload("gate", keys=("admin", "admin"))
+    upload.send(HEADER + CLUSTERS[0]).until("PERSISTED")
+    media = user("admin", MEDIA).get_media(StreamName="gate", StartSelector={"StartSelectorType": "EARLIEST"})
+    received = fragments(media["Payload"])
+    assert next(received)["cluster"] == CLUSTERS[0]
+
+    keys = json.loads(Path("keys.json").read_text())
+    keys["AccessKeys"][0]["SecretAccessKey"] = "replaced"
+    replace_private("keys.json", json.dumps(keys))
+    wait_for("the new secret", lambda: Upload("gate", keys=("admin", "admin")).status == 403)
+
+    assert upload.send(CLUSTERS[1]).until("ERROR")["ErrorId"] == 4500
+    assert len(put("gate", HEADER + CLUSTERS[2], keys=("admin", "replaced"))) == 1
+    with suppress(BotoCoreError, HTTPError):
+        assert next(received, None) is None
 
 
 def acls_decide():

@@ -6,7 +6,7 @@ use std::time::UNIX_EPOCH;
 
 use http::request::Parts;
 use millrace_http::origin;
-use millrace_security::iam::AccessKeys;
+use millrace_security::iam::{AccessKeys, AuthenticatedKey};
 use millrace_security::sigv4::{self, Authorization};
 use millrace_security::{Authorizer, Principal};
 
@@ -79,6 +79,12 @@ impl Access {
     pub(crate) fn claimed_principal(&self, request: &Parts) -> Option<Principal> {
         let Authentication::Keys(keys) = &self.authentication else { return None };
         keys.claimed_user(Authorization::parse(&request.headers).ok()?.key_id).map(|user| Principal::iam(&*user))
+    }
+
+    /// Must precede [`Access::authenticate`].
+    pub(crate) fn key(&self, request: &Parts) -> Option<AuthenticatedKey> {
+        let Authentication::Keys(keys) = &self.authentication else { return None };
+        Authorization::parse(&request.headers).ok()?.key(keys)
     }
 
     /// Must follow [`Access::precheck`].

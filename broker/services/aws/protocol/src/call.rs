@@ -10,6 +10,7 @@ use millrace_aws_model::{Decode, Empty, InputError};
 use millrace_frontend::quotas::Quota;
 use millrace_http::{Budget, Holder, Peer, Reservation, origin};
 use millrace_security::audit::{self, Entry, Event, Outcome};
+use millrace_security::iam::AuthenticatedKey;
 use millrace_security::{Authorizer, Operation, Principal, ResourceKind, Subject};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
@@ -37,6 +38,7 @@ pub struct Call {
     pub principal: Principal,
     pub location: Location,
     pub request: Parts,
+    pub(crate) key: Option<AuthenticatedKey>,
     pub(crate) service: &'static str,
     pub(crate) row: Row,
     pub(crate) peer: Peer,
@@ -115,6 +117,16 @@ impl Call {
 
     fn subject(&self) -> Subject<'_> {
         Subject { principal: &self.principal, host: self.peer.address.ip(), api: self.operation }
+    }
+
+    /// For a call that lasts. Fails once its access key is removed or has another secret.
+    pub fn check_key(&self) -> Result<(), Error> {
+        if self.key.as_ref().is_none_or(AuthenticatedKey::is_unchanged) {
+            return Ok(());
+        }
+        Err(Error::access_denied(
+            "The access key of this call has been removed or changed; call again with a valid one.",
+        ))
     }
 
     /// Whether ACLs, and not a policy, decide for the user.

@@ -107,6 +107,7 @@ impl Endpoint {
             return Err(Error::out_of_memory(Authorization::parse(&request.headers).map_or("", |scope| scope.service)));
         };
 
+        let key = self.access.key(&request);
         let Authenticated { selected, principal, body } =
             match self.authenticate(&request, &mut upload, &mut arrival, peer).await {
                 Ok(authenticated) => authenticated,
@@ -142,6 +143,7 @@ impl Endpoint {
             location: self.access.location(Authorization::parse(&request.headers).ok().map(|scope| scope.region)),
             encoding: Encoding::of(&request.headers),
             request,
+            key,
             row,
             service: selected.service,
             peer: peer.clone(),

@@ -32,6 +32,7 @@ pub fn authorize_action(
 }
 
 pub fn authorize(call: &Call, view: &View, operation: Operation) -> Result<(), Error> {
+    call.check_key()?;
     authorize_action(call, call.operation, &view.name, view.stream.created_ms, operation)
 }
 
