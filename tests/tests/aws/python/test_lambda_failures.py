@@ -1,6 +1,7 @@
 """Retries, bisecting, partial batch responses, the record's age, and failure destinations."""
 
 import json
+import subprocess
 import threading
 import time
 from pathlib import Path
@@ -26,7 +27,7 @@ from test_lambda_support import (
     topic_source,
     wait_for_checkpoint,
 )
-from test_support import metric, millrace, wait_for
+from test_support import BROKERS, metric, millrace, wait_for
 
 
 def fail_at_poison(event):
@@ -313,3 +314,43 @@ def slow_functions_leave_memory_to_a_further_mapping():
     released.set()
     wait_for("the backlog", lambda: all(len(it.accepted) == 120 for it in slow))
     wait_for("the recovery", lambda: all(result(it) == "OK" for it in uuids))
+
+
+def test_commits_that_a_groups_member_prevents_are_reported():
+    function = Function("occupied")
+    output("topic", "create", "occupied", "-p", "1")
+    output("topic", "create", "unrelated", "-p", "1")
+    output("produce", "unrelated", stdin="joined\n")
+    command = ["kcat", "-b", BROKERS, "-u", "-X", "auto.offset.reset=earliest", "-G", "occupied", "unrelated"]
+
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as member:
+        try:
+            assert member.stdout.readline() == "joined\n"
+            named = {"AmazonManagedKafkaEventSourceConfig": {"ConsumerGroupId": "occupied"}}
+            uuid = create("occupied", **topic_source("occupied"), **named)
+            wait_for("the problem", lambda: "Source.CommitFailed" in result(uuid))
+
+            output("produce", "occupied", stdin="a\n")
+            function.receives("a")
+            wait_for_checkpoint(uuid)
+            assert "Source.CommitFailed" in result(uuid), result(uuid)
+        finally:
+            member.terminate()
+
+    wait_for("the recovery", lambda: result(uuid) == "OK")
+    assert as_group("occupied")["lag"] == 0
+
+
+def test_a_large_header_is_delivered_and_its_report_exceeds_a_segment():
+    function = Function("headed", fail_at_poison)
+    large = ["-p", "1", "-c", "max.message.bytes=10485760"]
+    output("topic", "create", "headed", *large)
+    output("topic", "create", "segmented", *large, "-c", "segment.bytes=1048576")
+    record = {"value": "poison", "headers": [{"name": "trace", "value": "a" * 1_100_000}]}
+    output("produce", "headed", "--format", "json", stdin=json.dumps(record) + '\n{"value": "a"}\n')
+
+    options = {"BatchSize": 1, "MaximumRetryAttempts": 0, **on_failure("kafka://segmented")}
+    create("headed", **topic_source("headed"), **options)
+    function.receives("a")
+    assert function.batches() == [["poison"], ["a"]]
+    assert json.loads(kcat("-Ce", "-t", "segmented"))["requestContext"]["condition"] == "RetryAttemptsExhausted"

@@ -1,6 +1,6 @@
 //! Plans splits and merges. No I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::stream::{Shard, State, Stream};
 
@@ -85,14 +85,30 @@ pub fn closing_partitions(stream: &Stream) -> Vec<i32> {
 /// Takes the partitions of the closing shards first, then closed partitions, then new ones.
 fn assign_partitions(stream: &mut Stream) {
     let used: BTreeSet<_> = stream.open_shards().iter().filter_map(|shard| shard.partition).collect();
-    let mut closing = closing_partitions(stream);
-    closing.sort_unstable();
-    let mut free = closing.into_iter().chain((0..).filter(|partition| !used.contains(partition)));
-    for shard in stream.pending.iter_mut().filter(|shard| shard.state == State::Open) {
+    let remaining = continue_ancestors(stream);
+
+    let mut free = remaining.into_iter().chain((0..).filter(|partition| !used.contains(partition)));
+    for shard in stream.pending.iter_mut().filter(|shard| shard.state == State::Open && shard.partition.is_none()) {
         shard.partition = free.next();
         let count = shard.partition.map_or(0, |partition| partition as usize + 1);
         stream.partition_ends.resize(count.max(stream.partition_ends.len()), 0);
     }
+}
+
+/// Gives new shards the partitions of their ancestors, because a mapping reads a partition's shards in turn. Returns the
+/// other closing partitions.
+fn continue_ancestors(stream: &mut Stream) -> BTreeSet<i32> {
+    let closing = stream.shards.iter().filter(|shard| shard.state == State::Closing);
+    let mut by_high: BTreeMap<_, _> = closing.filter_map(|it| Some((it.high, (it.low, it.partition?)))).collect();
+
+    for shard in stream.pending.iter_mut().filter(|shard| shard.state == State::Open) {
+        let ancestors = by_high.range(shard.low..).take_while(|(_, (low, _))| *low <= shard.high);
+        if let Some((partition, high)) = ancestors.map(|(high, (_, partition))| (*partition, *high)).min() {
+            shard.partition = Some(partition);
+            by_high.remove(&high);
+        }
+    }
+    by_high.into_values().map(|(_, partition)| partition).collect()
 }
 
 /// Closes the closing shards at the end offsets of their partitions, and opens the pending ones. Forgets the shards that
@@ -135,6 +151,20 @@ mod tests {
         create(&mut stream, 3);
         resize(&mut stream, 6);
         assert_eq!(stream.shards.len(), 9);
+    }
+
+    #[test]
+    fn a_partition_continues_with_keys_of_its_shard() {
+        for (before, after) in [(2, 4), (3, 6), (2, 3), (4, 2), (5, 3)] {
+            let mut stream = Stream::default();
+            create(&mut stream, before);
+            resize(&mut stream, after);
+
+            for shard in stream.open_shards() {
+                let earlier = stream.shards[..before].iter().find(|it| it.partition == shard.partition);
+                assert!(earlier.is_none_or(|it| it.low <= shard.high && shard.low <= it.high), "{before} {after}");
+            }
+        }
     }
 
     proptest! {

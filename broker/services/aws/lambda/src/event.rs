@@ -119,6 +119,17 @@ fn length(field: Option<&Bytes>) -> usize {
     field.map_or(0, Bytes::len)
 }
 
+/// The length of the bytes as signed numbers, each with a comma.
+fn number_list_bytes(bytes: &[u8]) -> usize {
+    let widths = bytes.iter().map(|byte| match byte.cast_signed() {
+        0..=9 => 2,
+        -9..=-1 | 10..=99 => 3,
+        -99..=-10 | 100.. => 4,
+        ..=-100 => 5,
+    });
+    widths.sum()
+}
+
 impl Origin {
     /// The shard id, or `<topic>-<partition>`.
     pub fn name(&self) -> String {
@@ -131,8 +142,9 @@ impl Origin {
     /// At least what the record takes in an event.
     pub fn weight(&self, record: &Record) -> usize {
         let base64 = |field: Option<&Bytes>| length(field).div_ceil(3) * 4;
-        let header =
-            |(name, value): &(Bytes, Option<Bytes>)| MAX_ESCAPED_BYTES * (name.len() + length(value.as_ref()) + 2);
+        let header = |(name, value): &(Bytes, Option<Bytes>)| {
+            MAX_ESCAPED_BYTES * (name.len() + 2) + value.as_deref().map_or(0, number_list_bytes)
+        };
         let details = match self.kind {
             Kind::Stream(..) => MAX_ESCAPED_BYTES * length(record.key.as_ref()).min(1024) + 2 * self.source_arn.len(),
             Kind::Kafka { .. } => {

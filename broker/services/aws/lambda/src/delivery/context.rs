@@ -28,6 +28,9 @@ use crate::service::{Lambda, Stats};
 const INVOCATION_TIMEOUT: Duration = Duration::from_secs(15 * 60 + 30);
 /// Successes do not hide a loss of records for this long, and further losses are not logged.
 const LOSS_SHOWN: Duration = Duration::from_secs(60);
+/// In place of a partition: a failure that stops all of them, and one of the commits to the mapping's group.
+pub const WHOLE_MAPPING: i32 = -1;
+pub const GROUP_COMMITS: i32 = -2;
 
 pub struct Context {
     pub lambda: Arc<Lambda>,

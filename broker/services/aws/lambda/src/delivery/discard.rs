@@ -173,7 +173,9 @@ async fn to_topic(
 
     let key = record.key.as_deref().or(substitute);
     let mut appended = append(cx, name, key, &report(rules, discarded, &[record], size, Some(payload))?).await;
-    if matches!(&appended, Err(ClusterError::Rejected(error)) if error.code == ErrorCode::MessageTooLarge) {
+    if let Err(ClusterError::Rejected(error)) = &appended
+        && matches!(error.code, ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge)
+    {
         // The report still locates the record in its source.
         appended = append(cx, name, substitute, &report(rules, discarded, &[record], size, None::<()>)?).await;
     }

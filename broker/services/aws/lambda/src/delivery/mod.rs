@@ -3,6 +3,7 @@
 mod context;
 mod discard;
 mod gather;
+mod group;
 mod idle;
 mod lane;
 mod reader;

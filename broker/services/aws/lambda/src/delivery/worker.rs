@@ -1,9 +1,8 @@
 //! Runs one mapping on its owner: a reader for each partition, and the checkpoints.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use millrace_client::admin::status_text::MappingCode;
@@ -18,8 +17,9 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::context::Context;
+use super::context::{Context, WHOLE_MAPPING};
 use super::gather::POLL_INTERVAL;
+use super::group::commit_to_group;
 use super::reader::Reader;
 use crate::documents::{MAPPINGS, PROGRESS, Progress};
 use crate::service::Lambda;
@@ -27,11 +27,6 @@ use crate::service::Lambda;
 /// For each hundred mappings of the cluster, or part of it. Each checkpoint is a write to the metadata log.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 const MAPPINGS_PER_INTERVAL: usize = 100;
-/// A mapping does not join its group, so unchanged offsets expire unless they are committed again. The shortest
-/// `offsets.retention.minutes` is a minute.
-const RECOMMIT_INTERVAL: Duration = Duration::from_secs(20);
-/// The key of a failure that stops all partitions.
-const WHOLE_MAPPING: i32 = -1;
 
 impl Service for Lambda {
     const DEFINITIONS: &'static str = MAPPINGS;
@@ -154,46 +149,5 @@ fn log_change(mapping: &str, before: Option<&LastError>, now: Option<&LastError>
         }
         None if before.is_some() => tracing::info!(mapping, "an event source mapping resumed"),
         Some(_) | None => {}
-    }
-}
-
-/// Keeps the offsets of the group that `ConsumerGroupId` names, from which a later mapping or consumer continues.
-async fn commit_to_group(cx: &Context) {
-    let mut committed = BTreeMap::new();
-    let mut committed_at = Instant::now();
-    let mut attempted = cx.progress();
-    let mut has_warned = false;
-    loop {
-        sleep(CHECKPOINT_INTERVAL).await;
-        let Ok(rules) = cx.rules() else { continue };
-        let Some((group, topic)) = rules.mapping.consumer_group().zip(rules.mapping.kafka_topic()) else {
-            return std::future::pending().await;
-        };
-
-        // A disabled mapping commits its last deliveries, and then leaves the group to other consumers.
-        let progress = cx.progress();
-        let has_advanced = progress.offsets.iter().any(|(index, offset)| *offset > attempted.offset(*index));
-        if !rules.mapping.is_enabled && !has_advanced {
-            continue;
-        }
-
-        let offsets: BTreeMap<_, _> = progress.offsets.keys().map(|&index| (index, progress.position(index))).collect();
-        let is_recent = offsets == committed && committed_at.elapsed() < RECOMMIT_INTERVAL;
-        if is_recent || cx.source(&rules).is_err() {
-            continue;
-        }
-        attempted = progress;
-        cx.tenure.confirm().await;
-        match cx.lambda.cluster.commit_positions(group, topic, offsets.clone()).await {
-            Ok(()) => {
-                committed = offsets;
-                committed_at = Instant::now();
-            }
-            Err(_) if has_warned => {}
-            Err(error) => {
-                has_warned = true;
-                tracing::warn!(mapping = cx.uuid, group, %error, "failed to commit a mapping's offsets to its group; retrying");
-            }
-        }
     }
 }
