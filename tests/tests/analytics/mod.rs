@@ -99,6 +99,16 @@ mod full {
     }
 
     #[test]
+    fn a_bounded_query_has_no_late_rows() -> Result<()> {
+        machine()?.python("results", "bounded_windows")
+    }
+
+    #[test]
+    fn a_failed_insert_ends_the_query_after_it() -> Result<()> {
+        machine()?.python("results", "failed_insert")
+    }
+
+    #[test]
     fn late_rows_are_reported() -> Result<()> {
         machine()?.python("results", "late_rows")
     }

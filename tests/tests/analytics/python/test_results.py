@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 from test_analytics_support import PATIENCE, SERVERS, Broker, committed, compile_java, jars, parse, produce, query
 from test_destinations import ENDPOINT, client
-from test_support import HOME, millrace, refused
+from test_support import HOME, millrace, refused, wait_for
 
 
 def create_stream(name):
@@ -55,9 +55,15 @@ def inferred_types():
             ("word", {"ok": "yes"}, 'the column ok was inferred as BOOLEAN, which cannot hold "yes"'),
             ("micros", {"at": "2026-01-31T08:00:00.123456Z"}, "the column at was inferred as TIMESTAMP"),
             ("long", {"price": 2**53 + 1}, "the column price was inferred as DOUBLE"),
+            ("padded", {"n": "007"}, 'the column n was inferred as BIGINT, which cannot hold "007"'),
+            ("unit", {"price": "1d"}, 'the column price was inferred as DOUBLE, which cannot hold "1d"'),
         ]:
             produce(topic, [usual | record, usual | {"n": 1.0}, *[usual] * 1100])
             refused(expected, "sql", "--bounded", f"SELECT SUM(n) FROM {topic}")
+
+        quoted = [{"n": "2", "price": "1.5"}, {"n": "0", "price": "20"}, {"n": "-1", "price": "-0.5"}]
+        produce("quoted", [*quoted, *[usual] * 1100])
+        assert query("SELECT SUM(n) AS n, SUM(price) AS price FROM quoted") == [{"n": 1101, "price": 571.0}]
 
         rows = query("""
             SELECT SUM(n) AS total FROM fraction /*+ OPTIONS('json.ignore-parse-errors' = 'true') */;
@@ -198,3 +204,27 @@ def late_rows():
                 produce("events", [early, {"t": f"2026-01-01T1{total}:00:00"}])
                 warning = process.stderr.readline()
                 assert warning.startswith(f"millrace: warning: at least {total} late row(s) were dropped"), warning
+
+
+def bounded_windows():
+    """The forest's name selects streaming mode."""
+    sql = """/* RANDOM_CUT_FOREST */
+        CREATE TABLE events (t TIMESTAMP(3), WATERMARK FOR t AS t);
+        SELECT COUNT(*) AS n FROM TUMBLE(TABLE events, DESCRIPTOR(t), INTERVAL '1' MINUTE)
+        GROUP BY window_start, window_end"""
+    with Broker():
+        produce("events", [{"t": "2026-01-01T09:00:00"}, *[{"t": "2026-01-01T08:00:00"}] * 100_000])
+        assert sorted(row["n"] for row in query(sql)) == [1, 100_000]
+
+
+def failed_insert():
+    with Broker():
+        produce("orders", [{"n": 1}])
+        produce("other", [{"n": 2}])
+        with endless("CREATE TABLE copied AS SELECT n FROM orders; SELECT n FROM other") as process:
+            assert json.loads(process.stdout.readline()) == {"n": 2}
+            wait_for("the copy", lambda: committed("copied"))
+
+            produce("orders", ["not JSON"])
+            assert process.wait(60) == 1
+            assert "not JSON" in process.stderr.read()

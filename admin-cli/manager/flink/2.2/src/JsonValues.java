@@ -41,6 +41,9 @@ final class JsonValues {
 
     private static final int DATE_CHARS = "2026-01-31".length();
 
+    /** Protobuf's JSON has 64-bit integers as text. */
+    private static final Pattern WHOLE_NUMBER = Pattern.compile("0|-?[1-9][0-9]*");
+
     private static final Pattern FRACTION = Pattern.compile("\\.(\\d*[1-9])");
 
     private static final Pattern WITH_OFFSET = Pattern.compile("(.{10})([T ])([\\d:.]+)([+-][\\d:]+)");
@@ -124,14 +127,28 @@ final class JsonValues {
     static Found firstAltered(JsonNode document, LogicalType row) {
         return find(document, row, (value, type) -> switch (type.getTypeRoot()) {
             case BOOLEAN -> !value.isBoolean();
-            case INTEGER, BIGINT -> value.isFloatingPointNumber()
-                    && (value.doubleValue() % 1 != 0 || Math.abs(value.doubleValue()) >= MAX_EXACT);
-            case DOUBLE -> value.isIntegralNumber() && !isExact(value);
+            case INTEGER, BIGINT -> value.isTextual()
+                    ? !WHOLE_NUMBER.matcher(value.asText()).matches()
+                    : value.isFloatingPointNumber()
+                            && (value.doubleValue() % 1 != 0 || Math.abs(value.doubleValue()) >= MAX_EXACT);
+            case DOUBLE -> value.isTextual() ? !isDouble(value.asText()) : value.isIntegralNumber() && !isExact(value);
             case DECIMAL -> value.isNumber() && !fits(value, (DecimalType) type);
             case TIMESTAMP_WITH_LOCAL_TIME_ZONE, TIMESTAMP_WITHOUT_TIME_ZONE -> fractionDigits(value.asText())
                     > LogicalTypeChecks.getPrecision(type);
             default -> false;
         });
+    }
+
+    /** Whether the number can be printed as this text, as NaN can. */
+    private static boolean isDouble(String text) {
+        try {
+            double number = Double.parseDouble(text);
+            return text.equals(Double.toString(number))
+                    || (Double.isFinite(number)
+                            && text.equals(BigDecimal.valueOf(number).stripTrailingZeros().toPlainString()));
+        } catch (NumberFormatException notNumber) {
+            return false;
+        }
     }
 
     private static boolean fits(JsonNode number, DecimalType type) {

@@ -3,6 +3,7 @@ package millrace.flink;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.concurrent.CompletableFuture;
 import org.apache.calcite.config.Lex;
 import org.apache.calcite.sql.SqlNode;
 import org.apache.calcite.sql.parser.SqlParser;
@@ -170,11 +171,29 @@ final class Script {
         } else if (job.bounded()
                 && tables.getConfig().get(ExecutionOptions.RUNTIME_MODE) == RuntimeExecutionMode.STREAMING) {
             results.printFinal(new FinalRows(query), tables);
-        } else {
+        } else if (job.bounded() || started == 0) {
             results.print(tables.executeInternal(query));
+        } else {
+            List<JobClient> insertJobs = List.copyOf(cluster.jobs);
+            awaitOrFailure(printInBackground(tables.executeInternal(query)), insertJobs);
         }
         // Reading a result cancels its job when the last row has arrived.
         cluster.jobs.subList(started, cluster.jobs.size()).clear();
+    }
+
+    private CompletableFuture<Void> printInBackground(TableResultInternal result) {
+        CompletableFuture<Void> printed = new CompletableFuture<>();
+        Runnable print = () -> {
+            try {
+                results.print(result);
+                printed.complete(null);
+            } catch (Throwable error) {
+                printed.completeExceptionally(error);
+            }
+        };
+
+        new Thread(print, "results").start();
+        return printed;
     }
 
     private void insert(List<ModifyOperation> operations) throws Exception {
@@ -204,8 +223,19 @@ final class Script {
     }
 
     private void awaitJobs() throws Exception {
-        for (JobClient running : cluster.jobs) {
-            running.getJobExecutionResult().get();
+        var ends = cluster.jobs.stream().map(JobClient::getJobExecutionResult).toArray(CompletableFuture<?>[]::new);
+        awaitOrFailure(CompletableFuture.allOf(ends), cluster.jobs);
+    }
+
+    /** Throws as soon as one of the jobs fails, because `end` may never come. */
+    private static void awaitOrFailure(CompletableFuture<Void> end, List<JobClient> jobs) throws Exception {
+        for (JobClient running : jobs) {
+            running.getJobExecutionResult().whenComplete((result, error) -> {
+                if (error != null) {
+                    end.completeExceptionally(error);
+                }
+            });
         }
+        end.get();
     }
 }

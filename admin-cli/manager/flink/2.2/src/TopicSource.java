@@ -52,7 +52,11 @@ record TopicSource(KafkaDynamicSource source, Job job)
     @Override
     public void applyWatermark(WatermarkStrategy<RowData> strategy) {
         Duration startup = job.mode() == Job.Mode.APPLICATION ? APPLICATION_STARTUP : Duration.ZERO;
-        source.applyWatermark(job.bounded() ? strategy : new HeldWatermarks(strategy, startup));
+        // A bounded job may run in streaming mode, where a watermark before the end of its input would drop rows.
+        source.applyWatermark(
+                job.bounded()
+                        ? WatermarkStrategy.<RowData>noWatermarks().withTimestampAssigner(strategy)
+                        : new HeldWatermarks(strategy, startup));
     }
 
     @Override
