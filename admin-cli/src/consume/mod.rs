@@ -5,12 +5,13 @@ mod group_offsets;
 mod printer;
 mod topic_changes;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Args;
 use futures::StreamExt;
+use millrace_client::admin::offsets::LATEST;
 use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
 use millrace_client::{Client, Event, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::messages::MetadataResponse;
@@ -100,7 +101,11 @@ impl Subcommand for Consume {
         match self.group.clone() {
             Some(group) if !self.dry_run => {
                 let stop = cx.stop()?;
-                GroupConsumer { subcommand: self, group, stop, printer }.read(cx.cluster().await?).await?;
+                let client = cx.cluster().await?;
+                let topics = client.topics(&self.topics).await?.topics;
+                let counts = topics.iter().map(|topic| (name_of(topic).to_owned(), topic.partitions.len() as i32));
+                let initial_partitions = counts.collect();
+                GroupConsumer { subcommand: self, group, stop, printer, initial_partitions }.read(client).await?;
             }
             _ => self.read(cx.cluster().await?, &mut printer).await?,
         }
@@ -113,6 +118,16 @@ const FILLED: &[&str] = &["millrace topic create orders --partitions 2", "seq 20
 impl Consume {
     fn view(&self) -> IsolationLevel {
         if self.uncommitted { IsolationLevel::ReadUncommitted } else { IsolationLevel::ReadCommitted }
+    }
+
+    /// The offsets of `--from`. The end is before the open transactions, whose records may still be committed.
+    async fn starts(&self, client: &Client, metadata: &MetadataResponse, bounds: &Bounds) -> Result<Offsets, Error> {
+        if self.from != Position::End {
+            return bounds.find(client, metadata, self.from).await;
+        }
+
+        let wanted = |topic: &str, partition| bounds.0.contains_key(&(topic.to_owned(), partition));
+        Ok(client.list_all_offsets_as(metadata, wanted, LATEST, self.view()).await?)
     }
 
     /// The end offsets when not following.
@@ -139,7 +154,7 @@ impl Consume {
         let bounds = Bounds::of(client, &metadata, wanted).await?;
         let mut from = match self.last {
             Some(count) => bounds.last(count),
-            None => bounds.find(client, &metadata, self.from).await?,
+            None => self.starts(client, &metadata, &bounds).await?,
         };
         if let Some(group) = &self.group {
             let coordinator = client.coordinator(group).await?;
@@ -248,6 +263,8 @@ struct GroupConsumer {
     group: String,
     stop: Stop,
     printer: Printer,
+    /// Their number by topic. All records of a later partition are newer than the start.
+    initial_partitions: BTreeMap<String, i32>,
 }
 
 /// Why consuming stopped.
@@ -260,7 +277,6 @@ enum StopReason {
 
 impl GroupConsumer {
     async fn read(mut self, client: &Client) -> Result<(), Error> {
-        client.topics(&self.subcommand.topics).await?;
         let joining = GroupMember::join(client, &self.group, &self.subcommand.topics);
         let (mut member, mut partitions) = tokio::select! {
             () = self.stop.asked() => return Err(Error::Interrupted),
@@ -303,15 +319,15 @@ impl GroupConsumer {
         }
     }
 
-    /// Where each partition of `bounds` starts.
-    async fn starts(
+    /// Where each partition of `bounds` continues.
+    async fn positions(
         &self,
         client: &Client,
         metadata: &MetadataResponse,
         bounds: &Bounds,
         offsets: &mut GroupOffsets,
     ) -> Result<Offsets, Error> {
-        let mut starts = bounds.find(client, metadata, self.subcommand.from).await?;
+        let mut starts = self.subcommand.starts(client, metadata, bounds).await?;
 
         for (partition, start) in &mut starts {
             let (begin, end) = bounds.0[partition];
@@ -321,9 +337,14 @@ impl GroupConsumer {
                     (client.config().on_event)(Event::OffsetReset { partition: partition.clone(), from, to: begin });
                     *start = begin;
                 }
+                None if self.subcommand.from == Position::Begin => {}
                 // After a rebalance, the end or an age would be a later offset.
-                None if self.subcommand.from != Position::Begin => offsets.set(partition.clone(), *start),
-                None => {}
+                None => {
+                    if partition.1 >= self.initial_partitions[&partition.0] {
+                        *start = begin;
+                    }
+                    offsets.set(partition.clone(), *start);
+                }
             }
         }
         Ok(starts)
@@ -341,7 +362,7 @@ impl GroupConsumer {
         let metadata = client.topics(&self.subcommand.topics).await?;
         let mine = |topic: &str, partition| partitions.contains(&(topic.to_owned(), partition));
         let bounds = Bounds::of(client, &metadata, mine).await?;
-        let from = self.starts(client, &metadata, &bounds, offsets).await?;
+        let from = self.positions(client, &metadata, &bounds, offsets).await?;
 
         let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());

@@ -13,6 +13,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::command::records::{command, shell};
+use crate::link_kafka::writer::Writer;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -102,6 +103,23 @@ fn a_start_at_the_end_is_committed_and_an_offset_beyond_it_is_reset() -> anyhow:
 }
 
 #[test]
+fn the_end_is_before_an_open_transaction() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 1))?;
+    cluster.create_topic("t", 1, 1, &[])?;
+    let home = tempfile::tempdir()?;
+    let run = |line: &str| shell(home.path(), &cluster.bootstrap(), line);
+    let writer = Writer::transactional(&cluster, "application")?;
+    writer.write("t", 0, 0..3)?;
+
+    assert_eq!(run("millrace consume t --group committed --from end"), "");
+    assert_eq!(run("millrace consume t --group all --from end --uncommitted"), "");
+    writer.commit()?;
+    assert_eq!(run("timeout 60 millrace consume t --group committed --follow --count 3").lines().count(), 3);
+    assert_eq!(run("millrace consume t --group all"), "");
+    Ok(())
+}
+
+#[test]
 fn following_finds_new_partitions_and_warns_of_a_recreated_topic() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = broker.spec.dir.path();
@@ -112,7 +130,9 @@ fn following_finds_new_partitions_and_warns_of_a_recreated_topic() -> anyhow::Re
     run("millrace topic create t; echo one | millrace produce t; touch alone member");
 
     let mut alone = command(home, &broker.addr(), "exec millrace consume t --follow &> alone").spawn()?;
-    let mut member = command(home, &broker.addr(), "exec millrace consume t -g g --follow -n 2 > member").spawn()?;
+    run("millrace group reset-offsets g --topic t --to-offset 0 --yes");
+    let mut member =
+        command(home, &broker.addr(), "exec millrace consume t -g g -F --from end -n 2 > member").spawn()?;
     wait_for_text("alone", "one")?;
     wait_for_text("member", "one")?;
 

@@ -65,6 +65,17 @@ impl Client {
         filter: impl Fn(&str, i32) -> bool,
         timestamp: i64,
     ) -> Result<Offsets, Error> {
+        self.list_all_offsets_as(metadata, filter, timestamp, IsolationLevel::ReadUncommitted).await
+    }
+
+    /// As [`Client::list_all_offsets`]. For a reader of committed records, [`LATEST`] is the last stable offset.
+    pub async fn list_all_offsets_as(
+        &self,
+        metadata: &MetadataResponse,
+        filter: impl Fn(&str, i32) -> bool,
+        timestamp: i64,
+        isolation: IsolationLevel,
+    ) -> Result<Offsets, Error> {
         let names: Vec<String> = metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
         let partitions = metadata.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
@@ -75,7 +86,7 @@ impl Client {
 
         loop {
             let leaders = refreshed.as_ref().unwrap_or(metadata);
-            let lookups = self.query_offsets(leaders, &filter, CONSUMER, timestamp, IsolationLevel::ReadUncommitted);
+            let lookups = self.query_offsets(leaders, &filter, CONSUMER, timestamp, isolation);
             let error = match lookups.await {
                 // A refreshed topic can have more partitions.
                 Ok(found) => match wanted.iter().map(|key| Ok((key.clone(), offset_of(&found, key)?))).collect() {
