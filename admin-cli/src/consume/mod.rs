@@ -332,7 +332,8 @@ impl GroupConsumer {
         for (partition, start) in &mut starts {
             let (begin, end) = bounds.0[partition];
             match offsets.get(partition) {
-                Some(offset) if offset <= end => *start = offset,
+                // A following reader learns from its fetch that an offset is beyond the end.
+                Some(offset) if offset <= end || self.subcommand.follow => *start = offset,
                 Some(from) => {
                     (client.config().on_event)(Event::OffsetReset { partition: partition.clone(), from, to: begin });
                     *start = begin;
