@@ -25,7 +25,11 @@ fn operations_and_events_are_those_of_aws() -> Result<()> {
 
 #[test]
 fn failures_are_retried_isolated_and_reported() -> Result<()> {
-    start(1, |plan, _| Ok(plan))?.python("test_lambda_failures", "test_")
+    let mut aws = start(1, |plan, _| Ok(plan))?;
+    aws.python("test_lambda_failures", "test_")?;
+
+    assert!(aws.cluster.log_texts().contains("failed to commit a mapping's offsets to its group"));
+    Ok(())
 }
 
 #[test]

@@ -52,8 +52,13 @@ pub async fn commit_to_group(cx: &Context) {
                 report_at = None;
                 cx.unblock(GROUP_COMMITS);
             }
+            // A disabled mapping makes no second attempt.
+            Err(error) if report_at.is_none() => {
+                report_at = Some(Instant::now() + REPORT_DELAY);
+                tracing::warn!(mapping = cx.uuid, group, %error, "failed to commit a mapping's offsets to its group");
+            }
             // Each report replaces that of a failed invocation, so they are rare.
-            Err(error) if Instant::now() >= *report_at.get_or_insert(Instant::now() + REPORT_DELAY) => {
+            Err(error) if report_at.is_some_and(|at| Instant::now() >= at) => {
                 report_at = Some(Instant::now() + RECOMMIT_INTERVAL);
                 let why = format!(
                     "failed to commit to the group {group}, so a later mapping or consumer would not continue here: \
