@@ -1,9 +1,11 @@
 //! Copies of compacted topics whose source removes tombstones early.
 
+use millrace_tests::harness::Dir;
 use rdkafka::producer::BaseRecord;
 
 use super::fixture::{names, wait_for_finding};
 use super::*;
+use crate::link_kafka::clusters::copy_dir;
 use crate::link_kafka::writer::Writer;
 
 const SHORT_MS: &str = "1000";
@@ -135,6 +137,32 @@ fn an_aborted_record_does_not_hide_a_missed_tombstone() -> Result<()> {
 
     link.run(&["resume"])?;
     names(&pair.target, "link promote old --yes", 1, "table-0 differs")
+}
+
+#[test]
+fn a_restored_source_is_found_although_it_has_compacted_the_last_copied_offset() -> Result<()> {
+    let (mut pair, link) = paused(LONG_MS, &[])?;
+    let saved = Dir::temp()?;
+    let data = pair.source.spec(1).data_dir();
+    pair.source.stop(1)?;
+    copy_dir(&data, saved.path())?;
+    pair.source.start_node(1)?;
+
+    link.run(&["resume"])?;
+    Writer::with(&pair.source, &[])?.write("table", 0, 3..5)?;
+    pair.wait_for_bounds("table")?;
+    pair.target.stop(1)?;
+    pair.source.stop(1)?;
+    copy_dir(saved.path(), &data)?;
+    pair.source.start_node(1)?;
+
+    let writer = Writer::with(&pair.source, &[])?;
+    for key in [10, 11, 11, 12] {
+        writer.write("table", 0, key..key + 1)?;
+    }
+    until("the compaction", || Ok(read(&pair.source, "table", Isolation::Committed)?.len() == 6))?;
+    pair.target.start_node(1)?;
+    names(&pair.target, "link promote old --yes", 1, "table")
 }
 
 #[test]
