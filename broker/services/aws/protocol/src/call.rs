@@ -121,7 +121,8 @@ impl Call {
 
     /// For a call that lasts. Fails once its access key is removed or has another secret.
     pub fn check_key(&self) -> Result<(), Error> {
-        if self.key.as_ref().is_none_or(AuthenticatedKey::is_unchanged) {
+        // A signed call has no key if that was added while the call arrived.
+        if self.key.as_ref().map_or(self.principal.as_iam().is_none(), AuthenticatedKey::is_unchanged) {
             return Ok(());
         }
         Err(Error::access_denied(
