@@ -317,6 +317,19 @@ def test_eight_bytes_with_a_known_id_are_not_silently_an_integer():
     assert decoded("longs", 99_999, [bytes(3)]) == [str(99_999 << 24)]
 
 
+def test_an_integer_that_fits_the_schema_of_another_topic_is_ambiguous():
+    payload = b"\x80\x80\x01"
+    number = topic("counted", record("Counted", field("n")))
+    assert decoded("counted", number, [payload]) == ['{"n":8192}']
+
+    create_topic("counters")
+    decoded("counters", number, [payload], f"may be the int64 {(number << 24) + int.from_bytes(payload)}")
+
+    create_topic("sharing")
+    assert register("sharing-value", record("Counted", field("n"))) == number
+    assert decoded("sharing", number, [payload]) == ['{"n":8192}']
+
+
 def test_reals_and_raw_fields_return_to_the_same_bytes():
     fields = "repeated float f = 1; repeated double d = 2; google.protobuf.DoubleValue w = 3; double one = 4;"
     number, kind = message_topic(

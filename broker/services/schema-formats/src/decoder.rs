@@ -45,6 +45,11 @@ pub trait SchemaSource: Send + Sync {
     /// With `subject`, the id may also be one of another context.
     fn fetch<'a>(&'a self, id: SchemaId, subject: &'a str) -> BoxFuture<'a, Result<Source, LookupError>>;
 
+    /// Whether a version of `subject` has this id.
+    fn is_in_subject<'a>(&'a self, _id: SchemaId, _subject: &'a str) -> BoxFuture<'a, Result<bool, LookupError>> {
+        Box::pin(async { Ok(true) })
+    }
+
     /// The Protobuf schemas that may define the message with this full name.
     fn find_message<'a>(&'a self, _name: &'a str) -> BoxFuture<'a, Result<Vec<Source>, LookupError>> {
         Box::pin(async { Ok(Vec::new()) })
@@ -138,6 +143,8 @@ struct Cache {
 struct Fetched {
     source: Source,
     has_any: bool,
+    /// The id came from bytes that may be a number, and is not that of the topic's subject.
+    is_doubtful: bool,
     parsed: OnceLock<Result<Arc<Schema>, String>>,
 }
 
@@ -207,10 +214,14 @@ impl Decoder {
             return Ok(());
         }
 
-        let fetched = source.fetch(id, &format!("{}-{}", field.topic, field.part.name())).await;
+        let subject = format!("{}-{}", field.topic, field.part.name());
+        let fetched = source.fetch(id, &subject).await;
         let bytes = fetched.as_ref().map_or(0, Source::bytes);
         let schema = match fetched {
-            Ok(source) => Ok(Arc::new(Fetched { has_any: has_any(&source), source, parsed: OnceLock::new() })),
+            Ok(found) => {
+                let is_doubtful = is_guess && !source.is_in_subject(id, &subject).await?;
+                Ok(Arc::new(Fetched { has_any: has_any(&found), source: found, is_doubtful, parsed: OnceLock::new() }))
+            }
             Err(refused @ (LookupError::NotFound(_) | LookupError::Refused(_))) => Err(refused),
             Err(unavailable) => return Err(unavailable),
         };
@@ -265,7 +276,7 @@ impl Decoder {
             Format::Text => Ok(Decoded::plain(format, String::from_utf8_lossy(field.bytes).into_owned())),
             Format::Hex => Ok(Decoded::plain(format, hex(field.bytes))),
             _ => match self.with_schema(field) {
-                Ok(decoded) => Ok(decoded),
+                Ok(decoded) => Ok(Decoded { problem: self.other_reading(field).or(decoded.problem), ..decoded }),
                 Err(error) => {
                     let is_framed =
                         field.schema_id().is_some_and(|id| !field.may_be_integer() || self.may_exist(field, id));
@@ -273,6 +284,19 @@ impl Decoder {
                 }
             },
         }
+    }
+
+    /// An `int64` from 2^24 on begins like a schema id.
+    fn other_reading(&self, field: Field<'_>) -> Option<String> {
+        let id = field.schema_id().filter(|_| field.may_be_integer())?;
+        self.cached(field, id)?.ok().filter(|fetched| fetched.is_doubtful)?;
+
+        let number = i64::from_be_bytes(field.bytes.try_into().ok()?);
+        let part = field.part.name();
+        Some(format!(
+            "the {part} is shown with another subject's schema {}, but may be the int64 {number}",
+            describe(id)
+        ))
     }
 
     fn may_exist(&self, field: Field<'_>, id: SchemaId) -> bool {

@@ -10,7 +10,7 @@ use super::calls::Client;
 use crate::error::{Code, RegistryError, Result};
 use crate::messages::SchemaResponse;
 use crate::model::Reference;
-use crate::model::subject::{context_of, qualify};
+use crate::model::subject::{context_of, qualify, split};
 
 /// A fetched schema whose references are being added.
 struct Pending {
@@ -112,6 +112,17 @@ impl SchemaSource for Client {
         Box::pin(async move {
             let source = async { self.source(&self.schema(id, Some(subject)).await?).await };
             source.await.map_err(lookup_error)
+        })
+    }
+
+    fn is_in_subject<'a>(
+        &'a self,
+        id: SchemaId,
+        subject: &'a str,
+    ) -> BoxFuture<'a, std::result::Result<bool, LookupError>> {
+        Box::pin(async move {
+            let found = self.schema(id, Some(subject)).await.map_err(lookup_error)?;
+            Ok(found.subject.is_some_and(|holder| split(&holder).1 == subject))
         })
     }
 
