@@ -97,6 +97,20 @@ pub fn fixed(size: u32) -> Value {
 }
 
 #[test]
+fn import_mode_erases_nothing_in_a_context_that_overrides_it() {
+    let mut registry = InMemory::default();
+    registry.register("a", &fixed(1));
+    registry.send(Method::DELETE, "/subjects/a", &Value::Null).unwrap();
+    registry.send(Method::PUT, "/mode", &json!({"mode": "READONLY_OVERRIDE"})).unwrap();
+
+    registry.send(Method::PUT, "/mode/a", &json!({"mode": "IMPORT"})).unwrap();
+    assert_eq!(registry.holder_for("a"), Ok(json!("a")));
+
+    registry.send(Method::PUT, "/mode", &json!({"mode": "IMPORT"})).unwrap();
+    assert!(registry.holder_for("a").is_err());
+}
+
+#[test]
 fn a_stale_state_answers_only_for_the_named_subject() {
     let mut registry = InMemory::default();
     registry.register("a", &fixed(1));

@@ -58,7 +58,8 @@ pub fn delete_config(state: &State, scope: &str) -> Result<Vec<Entry>> {
     Ok(state.own_config(scope).map(|_| Entry::Tombstone(Key::Config { scope: scope.to_owned() })).into_iter().collect())
 }
 
-/// Unless it is forced, [`Mode::Import`] needs a scope without live versions, and erases the soft-deleted ones.
+/// Unless it is forced, [`Mode::Import`] needs a scope without live versions, and erases the soft-deleted ones
+/// unless an outer scope keeps it read-only.
 ///
 /// # Errors
 /// The scope has a live version, or one that another scope references.
@@ -73,8 +74,10 @@ pub fn set_mode(state: &State, scope: &str, mode: Mode, is_forced: bool) -> Resu
             return Err(RegistryError::not_permitted(why));
         }
 
-        require_unreferenced(state, &versions, |referrer: &Version| !is_in_scope(&referrer.subject, scope))?;
-        entries = erase(state, &versions);
+        if !state.is_overridden(scope) {
+            require_unreferenced(state, &versions, |referrer: &Version| !is_in_scope(&referrer.subject, scope))?;
+            entries = erase(state, &versions);
+        }
     }
 
     entries.extend((state.own_mode(scope) != Some(mode)).then(|| Entry::Mode { scope: scope.to_owned(), mode }));
