@@ -80,6 +80,25 @@ fn a_move_deletes_the_offset_of_a_trial_run_that_also_read_a_local_topic() -> Re
 }
 
 #[test]
+fn a_move_deletes_no_offset_of_a_group_that_has_moved_through_another_link() -> Result<()> {
+    let pair = filled(&["orders", "returns", "refunds"])?;
+    pair.link(&["--topics", "orders"])?;
+    follow(&pair, &["billing"])?;
+    run(&pair.target, "link move-group old billing")?;
+
+    commit(&pair.source, "billing", "returns", 20)?;
+    link_other(&pair, "--topics returns,refunds")?;
+    pair.wait_for_bounds("refunds")?;
+    wait_for_offset(&pair.target, "billing", "returns", 20)?;
+    commit(&pair.target, "billing", "refunds", 70)?;
+
+    names(&pair.target, "link move-group other billing --max-wait 3", 1, "refunds")?;
+    run(&pair.target, "link move-group other billing --keep-offsets")?;
+    assert_eq!(committed(&pair.target, "billing", "refunds")?, Some(70));
+    Ok(())
+}
+
+#[test]
 fn a_move_with_one_bad_name_moves_no_group() -> Result<()> {
     let pair = filled(&["orders", "uncopied"])?;
     commit(&pair.source, "excluded", "orders", 10)?;

@@ -71,13 +71,13 @@ impl OffsetPlanner<'_> {
     }
 
     fn deletions(&self, id: &str, source: &SourceGroup, local: &GroupOffsets) -> Vec<Commit> {
-        let is_first_move = self.moving.contains(id) && !self.known.moved.contains_key(id);
+        let is_moved = self.siblings.iter().chain([self.known]).any(|known| known.moved.contains_key(id));
+        let reads_local_topic =
+            local.names().filter_map(|name| self.pass.image.topic(name)).any(|topic| !topic.is_read_only());
         // An operator deletes a group at the source once it runs here.
-        let runs_here = self.siblings.iter().chain([self.known]).any(|known| known.moved.contains_key(id))
-            || local.names().filter_map(|name| self.pass.image.topic(name)).any(|topic| !topic.is_read_only());
+        let runs_here = is_moved || (reads_local_topic && !self.moving.contains(id));
         // The group coordinator knows which offsets a link has written, and the share coordinator does not.
-        if (runs_here && !is_first_move) || source.kind == GroupType::Share || !documents::are_enabled(self.pass.image)
-        {
+        if runs_here || source.kind == GroupType::Share || !documents::are_enabled(self.pass.image) {
             return Vec::new();
         }
 
