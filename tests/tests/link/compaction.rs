@@ -179,3 +179,20 @@ fn a_promotion_finds_the_records_that_only_the_copy_has_compacted() -> Result<()
     run(&pair.source, "topic alter table -c cleanup.policy=delete --yes")?;
     names(&pair.target, "link promote old --yes", 1, "table-0 differs")
 }
+
+#[test]
+fn a_copy_that_is_not_compacted_may_keep_what_the_source_has_cleaned() -> Result<()> {
+    let (mut pair, link) =
+        paused(SHORT_MS, &[&COMPARE_KEYS[..], &["-c", "topic.config.cleanup.policy=delete"]].concat())?;
+    erase(&pair.source, "never-copied")?;
+    link.run(&["resume"])?;
+    pair.wait_for_bounds("table")?;
+    link.run(&["verify"])?;
+
+    link.run(&["pause"])?;
+    pair.target.restart(1)?;
+    erase(&pair.source, "1")?;
+    link.run(&["resume"])?;
+    pair.wait_for_bounds("table")?;
+    names(&pair.target, "link verify old", 6, "offset 1: the source lacks the record")
+}

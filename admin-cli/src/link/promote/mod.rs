@@ -174,7 +174,8 @@ impl Promote {
         let mut least_work = i64::MAX;
         let mut progressed = Instant::now();
         let mut noticed = String::new();
-        let mut outage = Outage::after_response();
+        let max_wait = Duration::from_secs(self.max_wait);
+        let mut outage = Outage::after_response().at_most(max_wait);
 
         loop {
             let Some(link) = outage.tolerate(describe(client, &self.name).await)? else {
@@ -204,9 +205,9 @@ impl Promote {
                 // If the coordinator fails, the comparison is not fresh, and the command waits for the next one.
                 *latest = Comparison::fetch(client, &link, LONG_WAIT).await.unwrap_or_default();
                 let began = Instant::now();
-                wait = self.reconcile(client, &topics, latest, &progress).await?;
+                wait = self.reconcile(client, &link, &topics, latest, &progress).await?;
                 progressed += began.elapsed();
-                outage = Outage::after_response();
+                outage = Outage::after_response().at_most(max_wait);
             }
 
             let cause = match wait {
@@ -218,7 +219,7 @@ impl Promote {
                 }
             };
 
-            if progressed.elapsed() > Duration::from_secs(self.max_wait) {
+            if progressed.elapsed() > max_wait {
                 let what = format!("no progress for {} s while waiting for {cause}", self.max_wait);
                 let has_begun = topics.iter().any(|topic| topic.state == link_state::PROMOTING);
                 let next = if has_begun {
@@ -241,6 +242,7 @@ impl Promote {
     async fn reconcile(
         &self,
         client: &Client,
+        link: &Link,
         topics: &[&LinkedTopic],
         comparison: &Comparison,
         progress: &Progress,
@@ -255,7 +257,7 @@ impl Promote {
         let doubted: Vec<_> = topics.iter().copied().filter(|topic| comparison.doubts_keys(&topic.name)).collect();
         if !doubted.is_empty() {
             progress.line(&format!("comparing the keys of {}", some(doubted.iter().map(|topic| topic.name.clone()))));
-            compare_topics(client, &self.name, &doubted, comparison).await?.require_equal()?;
+            compare_topics(client, link, &doubted, comparison).await?.require_equal()?;
         }
         Ok(Wait::Nothing)
     }

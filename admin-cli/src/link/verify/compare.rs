@@ -80,8 +80,16 @@ impl Outcome {
     }
 }
 
+/// The sides on which a cleaner may have removed records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compacted {
+    Neither,
+    Source,
+    Both,
+}
+
 pub struct Comparison {
-    is_compacted: bool,
+    compacted: Compacted,
     /// By the side that has it and its key's hash: the last record that the other side lacks without a reason so far.
     unexplained: HashMap<(Side, u64), Write>,
     /// By side and producer: such records of a transaction whose outcome is not known yet.
@@ -92,9 +100,9 @@ pub struct Comparison {
 }
 
 impl Comparison {
-    pub fn new(is_compacted: bool) -> Comparison {
+    pub fn new(compacted: Compacted) -> Comparison {
         Comparison {
-            is_compacted,
+            compacted,
             unexplained: HashMap::new(),
             undecided: HashMap::new(),
             tentative: HashMap::new(),
@@ -117,7 +125,7 @@ impl Comparison {
     /// The other side has no record at this offset.
     pub fn only(&mut self, side: Side, entry: &Entry) {
         let offset = entry.record.offset;
-        if !self.is_compacted {
+        if matches!((self.compacted, side), (Compacted::Neither, _) | (Compacted::Source, Side::Source)) {
             return self.outcome.add_missing(offset, side);
         }
 
@@ -213,10 +221,16 @@ mod tests {
 
     #[test]
     fn only_compaction_explains_a_missing_record() {
-        for (is_compacted, expected) in [(true, vec![]), (false, vec![(0, "the source lacks the record")])] {
-            let mut comparison = Comparison::new(is_compacted);
+        let copy_lacks = (1, COPY_LACKS);
+        for (compacted, expected) in [
+            (Compacted::Both, vec![]),
+            (Compacted::Source, vec![copy_lacks]),
+            (Compacted::Neither, vec![(0, "the source lacks the record"), copy_lacks]),
+        ] {
+            let mut comparison = Comparison::new(compacted);
             comparison.only(Side::Copy, &put(0, "a"));
-            comparison.both(&put(1, "a"), &put(1, "a"));
+            comparison.only(Side::Source, &put(1, "a"));
+            comparison.both(&put(2, "a"), &put(2, "a"));
 
             assert_eq!(comparison.finish(0).examples, expected);
         }
@@ -224,7 +238,7 @@ mod tests {
 
     #[test]
     fn a_value_whose_tombstone_the_copy_has_missed_is_a_difference() {
-        let mut comparison = Comparison::new(true);
+        let mut comparison = Comparison::new(Compacted::Both);
         comparison.only(Side::Copy, &put(0, "missed"));
         comparison.only(Side::Copy, &put(1, "deleted"));
         comparison.only(Side::Copy, &entry(2, "deleted", None, Kind::Plain));
@@ -235,7 +249,7 @@ mod tests {
 
     #[test]
     fn a_cleaner_may_remove_an_aborted_record_but_no_committed_one() {
-        let mut comparison = Comparison::new(true);
+        let mut comparison = Comparison::new(Compacted::Both);
         for (offset, is_commit) in [(0, false), (2, true)] {
             let key = if is_commit { "committed" } else { "aborted" };
             comparison.only(Side::Source, &entry(offset, key, Some("v"), Kind::Transactional { producer_id: 7 }));
@@ -251,7 +265,7 @@ mod tests {
             let later = entry(1, "a", value, Kind::Transactional { producer_id: 7 });
             let marker = entry(2, "", Some(""), Kind::Marker { producer_id: 7, is_commit });
 
-            let mut comparison = Comparison::new(true);
+            let mut comparison = Comparison::new(Compacted::Both);
             comparison.only(Side::Copy, &put(0, "a"));
             match value {
                 Some(_) => comparison.both(&later, &later),
@@ -266,7 +280,7 @@ mod tests {
 
     #[test]
     fn records_at_one_offset_must_be_equal() {
-        let mut comparison = Comparison::new(true);
+        let mut comparison = Comparison::new(Compacted::Both);
         comparison.both(&put(0, "a"), &put(0, "a"));
         comparison.both(&put(1, "a"), &entry(1, "a", Some("w"), Kind::Plain));
         let outcome = comparison.finish(0);

@@ -7,13 +7,13 @@ mod tombstones;
 use std::collections::HashMap;
 
 use clap::Args;
-use millrace_admin::links::{LinkedPartition, LinkedTopic};
+use millrace_admin::links::{Link, LinkedPartition, LinkedTopic};
 use millrace_client::Client;
 use millrace_metadata::config::list_items;
 use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action, link_state};
 use serde::Serialize;
 
-use self::compare::{COPY_LACKS, Comparison, Outcome, Side};
+use self::compare::{COPY_LACKS, Compacted, Comparison, Outcome, Side};
 use self::cursor::{Cursor, Target};
 use self::tombstones::MissingTombstones;
 use super::comparison::{self, LONG_WAIT};
@@ -124,7 +124,7 @@ impl Subcommand for Verify {
         }
 
         let Compared { partitions, mut errors } =
-            compare_topics(client, &self.name, &self.filter.select(&link), &known).await?;
+            compare_topics(client, &link, &self.filter.select(&link), &known).await?;
         if link.state == link_state::PAUSED {
             let what = "the link is paused, so new topics, groups and ACLs of the source are not compared";
             cx.warn(&Error::failed(what, format!("Run `millrace link resume {}`.", self.name)));
@@ -171,7 +171,7 @@ impl Compared {
 /// Compares the records, and tells the link where it need no longer doubt the keys.
 pub async fn compare_topics(
     client: &Client,
-    link: &str,
+    link: &Link,
     topics: &[&LinkedTopic],
     known: &comparison::Comparison,
 ) -> Result<Compared, Error> {
@@ -192,7 +192,7 @@ pub async fn compare_topics(
             continue;
         }
 
-        let is_compacted = policies.get(&topic.name).is_some_and(|policy| list_items(policy).contains(&"compact"));
+        let compacted = compacted_sides(link, policies.get(&topic.name).map_or("", String::as_str));
         if !topic.has_all_partitions() {
             let what = format!("some partitions of {} have no leader", topic.name);
             all.errors.push(Error::failed(what, "Run `millrace doctor` to find the cause."));
@@ -201,7 +201,7 @@ pub async fn compare_topics(
         let first = all.partitions.len();
         for partition in &topic.partitions {
             let target = Target { client, broker, topic: &topic.name, partition: partition.partition };
-            match verify(target, topic, partition, is_compacted).await {
+            match verify(target, topic, partition, compacted).await {
                 Ok(verified) => all.partitions.push(verified),
                 Err(error) => {
                     let what = format!("{}-{}: {}", topic.name, partition.partition, error.what());
@@ -212,10 +212,21 @@ pub async fn compare_topics(
         }
 
         if known.doubts_keys(&topic.name) {
-            all.errors.extend(confirm_keys(client, link, &topic.name, &all.partitions[first..]).await.err());
+            all.errors.extend(confirm_keys(client, &link.name, &topic.name, &all.partitions[first..]).await.err());
         }
     }
     Ok(all)
+}
+
+/// The copy's `cleanup.policy` is also the source's, unless the link sets it.
+fn compacted_sides(link: &Link, policy: &str) -> Compacted {
+    if list_items(policy).contains(&"compact") {
+        Compacted::Both
+    } else if link.settings.contains_key("topic.config.cleanup.policy") {
+        Compacted::Source
+    } else {
+        Compacted::Neither
+    }
 }
 
 async fn confirm_keys(client: &Client, link: &str, topic: &str, partitions: &[VerifiedPartition]) -> Result<(), Error> {
@@ -239,7 +250,7 @@ async fn verify(
     target: Target<'_>,
     topic: &LinkedTopic,
     partition: &LinkedPartition,
-    is_compacted: bool,
+    compacted: Compacted,
 ) -> Result<VerifiedPartition, Error> {
     // The copy first, so that the source cannot seem to end before it or to start after it.
     let mut copy = Cursor::open(target, Side::Copy).await?;
@@ -250,8 +261,8 @@ async fn verify(
     let source_end = source.source_end;
 
     let end = copied_end.min(source.end);
-    let mut outcome = compare(target, &mut source, &mut copy, end, is_compacted).await?;
-    if topic.is_promoted() && is_compacted && copy.end > copied_end {
+    let mut outcome = compare(target, &mut source, &mut copy, end, compacted).await?;
+    if topic.is_promoted() && compacted == Compacted::Both && copy.end > copied_end {
         for (_, what) in outcome.examples.iter_mut().filter(|(_, what)| *what == COPY_LACKS) {
             *what = "the copy lacks the record, whose key may have been deleted after the promotion";
         }
@@ -284,9 +295,9 @@ async fn compare<'a>(
     source: &mut Cursor<'a>,
     copy: &mut Cursor<'a>,
     end: i64,
-    is_compacted: bool,
+    compacted: Compacted,
 ) -> Result<Outcome, Error> {
-    let mut comparison = Comparison::new(is_compacted);
+    let mut comparison = Comparison::new(compacted);
 
     loop {
         // Retention on either side can move the start during the comparison.
