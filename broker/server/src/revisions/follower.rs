@@ -6,7 +6,6 @@ use std::time::Duration;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
-use millrace_metadata::config::revision;
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::named_config::{ConfigurationCommand, RevisionReport, display_revision};
 use millrace_metadata::operation::OperationState;
@@ -90,10 +89,7 @@ impl RevisionFollower {
     /// Applies the assigned revision.
     async fn follow(&mut self, image: &Image) -> Result<Step, StartError> {
         let id = image.revision_for(self.node_id);
-        let target = id.and_then(|id| {
-            let properties = image.configurations().revision(id)?.properties.clone();
-            Some(StoredRevision { configuration: id.configuration.clone(), number: id.number, properties })
-        });
+        let target = StoredRevision::of(image, id);
 
         if self.copy.running() == target.as_ref() {
             // Forget a failed attempt once its revision is no longer assigned.
@@ -112,11 +108,7 @@ impl RevisionFollower {
             return Ok(Step::Report);
         }
 
-        let at_start = |stored: Option<&StoredRevision>| stored.map(|s| revision::parts(&s.properties).at_start);
-        let old = at_start(self.copy.running()).unwrap_or_default();
-        let new = at_start(target.as_ref()).unwrap_or_default();
-        let mut changed = old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
-        if changed.all(|key| self.live.settings().agrees_with_revision(key, new.get(key).map(String::as_str))) {
+        if self.copy.is_equivalent(self.live.settings(), target.as_ref()) {
             tracing::info!("this broker runs {}", display_revision(id));
             self.copy.set_running(target)?;
             return Ok(Step::Report);

@@ -1,9 +1,12 @@
 //! This node's copy of its revision and the outcome of its last attempt to start with another. One small JSON file,
 //! replaced atomically; the field names below are its format.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use millrace_config::{BrokerConfig, ConfigError, Settings};
+use millrace_core::storage::layout::IDENTITY;
+use millrace_metadata::Image;
 use millrace_metadata::config::revision;
 use millrace_metadata::named_config::RevisionId;
 use serde::{Deserialize, Serialize};
@@ -11,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::StartError;
 
 const FILE: &str = "configuration.json";
-const EXITED_DURING_TRIAL: &str = "the process exited before the node joined the cluster";
+pub(super) const EXITED_DURING_TRIAL: &str = "the process exited before the node joined the cluster";
 
 /// A revision and its properties.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,12 @@ pub struct StoredRevision {
 }
 
 impl StoredRevision {
+    pub(super) fn of(image: &Image, id: Option<&RevisionId>) -> Option<StoredRevision> {
+        let id = id?;
+        let properties = image.configurations().revision(id)?.properties.clone();
+        Some(StoredRevision { configuration: id.configuration.clone(), number: id.number, properties })
+    }
+
     pub fn id(&self) -> RevisionId {
         RevisionId { configuration: self.configuration.clone(), number: self.number }
     }
@@ -57,13 +66,14 @@ pub struct LocalRevision {
 }
 
 impl LocalRevision {
-    /// Reads the node's copy.
+    /// Reads the node's copy, which is in the first log directory that works.
     ///
     /// # Errors
     /// The file cannot be parsed.
     pub fn read(config: &BrokerConfig) -> Result<LocalRevision, StartError> {
-        let dir = if config.roles.broker { config.log_dirs.first() } else { None };
-        LocalRevision::at(dir.unwrap_or(&config.metadata_dir))
+        let dirs = if config.roles.broker { &config.log_dirs[..] } else { &[] };
+        let usable = dirs.iter().find(|dir| File::options().write(true).open(dir.join(IDENTITY)).is_ok());
+        LocalRevision::at(usable.or(dirs.first()).unwrap_or(&config.metadata_dir))
     }
 
     fn at(dir: &Path) -> Result<LocalRevision, StartError> {
@@ -94,17 +104,34 @@ impl LocalRevision {
         self.state.next.as_ref().is_some_and(|next| next.begun)
     }
 
+    /// Whether this process has stored a revision for the next one.
+    pub(crate) fn awaits_restart(&self) -> bool {
+        self.state.next.as_ref().is_some_and(|next| !next.begun)
+    }
+
+    /// Whether a start with `other` would give the same `settings`.
+    pub(super) fn is_equivalent(&self, settings: &Settings, other: Option<&StoredRevision>) -> bool {
+        let at_start = |stored: Option<&StoredRevision>| stored.map(|it| revision::parts(&it.properties).at_start);
+        let own = at_start(self.for_start()).unwrap_or_default();
+        let other = at_start(other).unwrap_or_default();
+
+        let mut keys = own.keys().chain(other.keys());
+        keys.all(|key| settings.agrees_with_revision(key, other.get(key).map(String::as_str)))
+    }
+
+    fn for_start(&self) -> Option<&StoredRevision> {
+        match &self.state.next {
+            Some(next) => next.revision.as_ref(),
+            None => self.state.runs.as_ref(),
+        }
+    }
+
     /// Overlays `settings` with the revision for the next start.
     ///
     /// # Errors
     /// See [`Settings::with_revision`].
     pub fn overlay(&self, settings: Settings) -> Result<Settings, ConfigError> {
-        let stored = match &self.state.next {
-            Some(next) => next.revision.as_ref(),
-            None => self.state.runs.as_ref(),
-        };
-
-        match stored {
+        match self.for_start() {
             Some(stored) => {
                 let id = stored.id();
                 let parts = revision::parts(&stored.properties);

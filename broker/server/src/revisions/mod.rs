@@ -11,6 +11,8 @@
 
 mod follower;
 mod local_copy;
+mod startup;
 
 pub use follower::RevisionFollower;
 pub use local_copy::LocalRevision;
+pub(crate) use startup::require_revision;

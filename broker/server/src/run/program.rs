@@ -192,6 +192,9 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
 
     // The file records whether the node joined the cluster with the new revision.
     let mut copy = LocalRevision::read(&own)?;
+    if copy.awaits_restart() {
+        return Ok(Exit::Restart);
+    }
     if !copy.is_trial() {
         return Err(error);
     }

@@ -292,6 +292,11 @@ async fn serve(
     let (lifecycle, mut handle) = lifecycle(&base, registration, applied_rx.clone(), lease);
     within(base.deadline, lifecycle.register(!base.clean)).await?;
 
+    // The broker stays fenced until its first heartbeat.
+    let epoch = *handle.epoch.borrow();
+    let image = image_with_epoch(&base.controller, epoch).await?;
+    revisions::require_revision(&base.live, &image)?;
+
     let mut tasks = Tasks(Vec::new());
     tasks.critical("metadata-applier", applier.run(base.controller.images()));
     tasks.critical("broker-lifecycle", lifecycle.run());
@@ -345,6 +350,13 @@ async fn serve(
         data,
         restart: restarting,
     })
+}
+
+/// Waits for the metadata that has the registration with this broker epoch.
+async fn image_with_epoch(controller: &ControllerLink, epoch: i64) -> Result<Arc<Image>, StartError> {
+    let mut images = controller.images();
+    let image = images.wait_for(|image| image.last_broker_epoch >= epoch).await;
+    image.map(|image| image.clone()).map_err(|error| StartError::part("controller", error))
 }
 
 fn start_export(tasks: &mut Tasks, broker: &Broker, http: &HttpServer) {

@@ -531,7 +531,8 @@ impl ReplicaManager {
         let was = before;
         let is = image;
         let same_defaults = same(was.cluster_config(), is.cluster_config())
-            && same(was.broker_config(self.node_id), is.broker_config(self.node_id));
+            && same(was.broker_config(self.node_id), is.broker_config(self.node_id))
+            && was.revision_for(self.node_id) == is.revision_for(self.node_id);
         let table = self.table.read();
         let mut changed = Vec::new();
         if !same_defaults {
