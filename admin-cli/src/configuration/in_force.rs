@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_admin::cleanup_policy::{self, BROKER_KEY, Policy};
+use millrace_admin::cleanup_policy::{self, Policy, TOPIC_KEY};
+use millrace_admin::topic_defaults::{TopicDefault, dynamic_key};
 use millrace_client::Client;
-use millrace_metadata::config::topic;
+use millrace_metadata::config::revision::parts;
+use millrace_metadata::named_config::replace_revision;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
-use super::difference::{Difference, differences, settings};
+use super::difference::{Difference, differences};
 use super::{RevisionRef, describe, revision};
 use crate::admin::config_sources::{self, Setting, Source, Synonym, loss};
 use crate::error::Error;
@@ -19,6 +21,8 @@ pub struct InForce {
     /// The applied revision, such as production:2, and its properties.
     pub revision: Option<String>,
     pub properties: String,
+    /// The cluster's dynamic values before that revision.
+    overwritten: BTreeMap<String, Option<String>>,
     /// Empty for a broker that is down, or whose settings the user may not describe.
     brokers: BTreeMap<i32, Vec<Setting>>,
 }
@@ -39,7 +43,11 @@ impl InForce {
             brokers.insert(id, config_sources::settings(client, &resource, &[]).await.unwrap_or_default());
         }
         let properties = properties(client, reported.in_force.as_deref()).await?;
-        Ok(InForce { revision: reported.in_force, properties, brokers })
+
+        // Brokers of release 0.3 report none.
+        let mut overwritten: BTreeMap<_, _> = parts(&properties).dynamic.into_keys().map(|key| (key, None)).collect();
+        overwritten.extend(reported.overwritten.into_iter().map(|setting| (setting.key, setting.value)));
+        Ok(InForce { revision: reported.in_force, properties, overwritten, brokers })
     }
 
     pub fn broker_ids(&self) -> Vec<i32> {
@@ -84,52 +92,32 @@ impl InForce {
 
     /// The cleanup policies that a change to these properties adds on any broker.
     pub fn added_policies(&self, new: &str) -> BTreeSet<Policy> {
-        let old = settings(&self.properties).remove(BROKER_KEY);
-        let new = settings(new).remove(BROKER_KEY);
-        let mut added = BTreeSet::new();
-        if old.is_none() && new.is_none() {
-            return added;
-        }
-
-        for all in self.brokers.values() {
-            let current = values(all, BROKER_KEY).next();
-            if current.is_some_and(|value| value.source == Source::DynamicBrokerConfig) {
-                continue;
-            }
-            let own = values(all, BROKER_KEY)
-                .find(|value| value.source == Source::StaticBrokerConfig && !is_from_revision(value));
-            let before = current.map_or(old.as_deref(), |current| current.value.as_deref());
-            let after = new.as_deref().or(own.and_then(|own| own.value.as_deref()));
-            added.extend(cleanup_policy::added(before, after));
-        }
-
-        added
+        let defaults = self.topic_defaults(TOPIC_KEY, new);
+        defaults.flat_map(|(before, after)| cleanup_policy::added(before.value(), after.value())).collect()
     }
 
     /// Describes the data that the retention of these properties deletes.
     pub fn losses(&self, new: &str) -> Vec<String> {
-        let old = settings(&self.properties);
-        let new = settings(new);
-        let lost = |key: &&str| {
-            let first = |value: &dyn Fn(&str) -> Option<String>| {
-                topic::synonyms(key).iter().find_map(|(name, unit)| Some(topic::scale(&value(name)?, *unit)))
-            };
-            let old = first(&|name| old.get(name).cloned());
-            let new = first(&|name| new.get(name).cloned());
+        let lost = |key| self.topic_defaults(key, new).find_map(|(old, new)| loss(key, old.value(), new.value()));
+        cleanup_policy::RETENTION_KEYS.into_iter().filter_map(lost).collect()
+    }
 
-            // A revision's value is also the cluster-wide dynamic one.
-            let is_own = |value: &&Synonym| {
-                !is_from_revision(value)
-                    && (value.source == Source::StaticBrokerConfig
-                        || (value.source == Source::DynamicDefaultBrokerConfig && old.is_none()))
-            };
-            self.brokers.values().find_map(|all| {
-                let own = first(&|name| values(all, name).find(is_own)?.value.clone());
-                loss(key, old.as_deref().or(own.as_deref()), new.as_deref().or(own.as_deref()))
-            })
-        };
+    /// The default of a topic setting on each broker, now and with these properties.
+    fn topic_defaults(&self, topic_key: &str, new: &str) -> impl Iterator<Item = (TopicDefault, TopicDefault)> {
+        let key = dynamic_key(topic_key).unwrap_or_default();
+        let applied = parts(&self.properties).dynamic.remove(key);
 
-        cleanup_policy::RETENTION_KEYS.iter().filter_map(lost).collect()
+        self.brokers.values().map(move |all| {
+            let before = match all.as_slice() {
+                [] => TopicDefault { cluster: applied.clone(), ..TopicDefault::default() },
+                all => TopicDefault::of(all, topic_key),
+            };
+
+            let now = before.cluster.iter().map(|value| (key.to_owned(), value.clone())).collect();
+            let (mut values, _) = replace_revision(&now, &self.properties, &self.overwritten, new);
+            let after = TopicDefault { cluster: values.remove(key), ..before.clone() };
+            (before, after)
+        })
     }
 }
 
@@ -148,7 +136,8 @@ mod tests {
     use super::*;
 
     fn losses(old: &str, new: &str) -> Vec<String> {
-        InForce { revision: None, properties: old.to_owned(), brokers: [(1, Vec::new())].into() }.losses(new)
+        let brokers = [(1, Vec::new())].into();
+        InForce { revision: None, properties: old.to_owned(), overwritten: BTreeMap::new(), brokers }.losses(new)
     }
 
     #[test]

@@ -130,41 +130,45 @@ impl Configurations {
         self.reports.remove(&broker);
     }
 
-    /// The dynamic settings of a revision. Empty if the revision does not exist.
-    fn live(&self, id: Option<&RevisionId>) -> ConfigMap {
-        let revision = id.and_then(|id| self.revision(id));
-        revision.map(|r| revision::parts(&r.properties).dynamic).unwrap_or_default()
-    }
-
-    /// Returns the cluster-wide dynamic config after revision `to` replaces the applied one, and the values that `to`
-    /// overwrites. `now` is the current config. Values that a user changed after the applied revision set them no
-    /// longer belong to it, and are not restored.
+    /// [`replace_revision`] for the applied revision and `to`. `now` is the cluster-wide dynamic config.
     pub fn cluster_values(
         &self,
         now: &ConfigMap,
         to: Option<&RevisionId>,
     ) -> (ConfigMap, BTreeMap<String, Option<String>>) {
-        let old = self.live(self.applied.current.as_ref());
-        let mut new = self.live(to);
-        // Release 0.2.0 accepted `otlp.endpoint` in a revision.
-        new.retain(|key, _| !revision::is_node_only(key));
-
-        let mut values = now.clone();
-        for (key, before) in &self.applied.overwritten {
-            if now.get(key).is_none() || now.get(key) != old.get(key) {
-                continue;
-            }
-            match before {
-                Some(before) => values.insert(key.clone(), before.clone()),
-                None => values.remove(key),
-            };
-        }
-        let mut covered = BTreeMap::new();
-        for (key, value) in new {
-            covered.insert(key.clone(), values.insert(key, value));
-        }
-        (values, covered)
+        let properties = |id: Option<&RevisionId>| id.and_then(|id| self.revision(id)).map_or("", |it| &it.properties);
+        replace_revision(now, properties(self.applied.current.as_ref()), &self.applied.overwritten, properties(to))
     }
+}
+
+/// Returns the cluster-wide dynamic config after the properties `new` replace `old`, and the values that `new`
+/// overwrites. A value that a user has set since `old` was applied stays, unless `new` changes that setting.
+pub fn replace_revision(
+    now: &ConfigMap,
+    old: &str,
+    overwritten: &BTreeMap<String, Option<String>>,
+    new: &str,
+) -> (ConfigMap, BTreeMap<String, Option<String>>) {
+    let old = revision::parts(old).dynamic;
+    let is_users = |key: &String| now.get(key).is_some_and(|value| old.get(key) != Some(value));
+    let mut new = revision::parts(new).dynamic;
+    // Release 0.2.0 accepted `otlp.endpoint` in a revision.
+    new.retain(|key, _| !revision::is_node_only(key));
+    new.retain(|key, value| !is_users(key) || old.get(key) != Some(value));
+
+    let mut values = now.clone();
+    for (key, before) in overwritten.iter().filter(|(key, _)| now.contains_key(*key) && !is_users(key)) {
+        match before {
+            Some(before) => values.insert(key.clone(), before.clone()),
+            None => values.remove(key),
+        };
+    }
+
+    let mut covered = BTreeMap::new();
+    for (key, value) in new {
+        covered.insert(key.clone(), values.insert(key, value));
+    }
+    (values, covered)
 }
 
 /// A request that concerns a named configuration.
@@ -228,11 +232,13 @@ mod tests {
 
     #[test]
     fn values_changed_after_the_rollout_are_kept() {
-        let mut all = with(&["log.retention.ms=5"]);
+        let mut all = with(&["log.retention.ms=5", "log.retention.ms=5\nnum.partitions=2", "log.retention.ms=4"]);
         let (_, covered) = all.cluster_values(&map(&[]), Some(&id(1)));
         all.apply(&Applied { current: Some(id(1)), previous: None, overwritten: covered });
         let changed = map(&[("log.retention.ms", "6")]);
         assert_eq!(all.cluster_values(&changed, None).0, changed);
+        assert_eq!(all.cluster_values(&changed, Some(&id(2))), (changed.clone(), BTreeMap::new()));
+        assert_eq!(all.cluster_values(&changed, Some(&id(3))).0, map(&[("log.retention.ms", "4")]));
         assert_eq!(all.cluster_values(&map(&[]), None).0, map(&[]));
     }
 }

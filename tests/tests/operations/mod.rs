@@ -22,6 +22,7 @@ mod quorum;
 mod rack;
 pub mod readiness;
 mod reports;
+mod revisions;
 mod sequences;
 mod single_node;
 mod stale_leader;

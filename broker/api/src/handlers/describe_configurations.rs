@@ -8,7 +8,8 @@ use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::named_config::RevisionId;
 use millrace_wire::extensions::{
-    BrokerRevision, Configuration, ConfigurationRevision, DescribeConfigurationsRequest, DescribeConfigurationsResponse,
+    BrokerRevision, Configuration, ConfigurationRevision, DescribeConfigurationsRequest,
+    DescribeConfigurationsResponse, OverwrittenSetting,
 };
 
 use crate::{Cx, Response};
@@ -53,7 +54,9 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
         }
     });
 
+    let overwritten = all.applied().overwritten.clone().into_iter();
     Ok(DescribeConfigurationsResponse {
+        overwritten: overwritten.map(|(key, value)| OverwrittenSetting { key, value }).collect(),
         in_force: text(all.applied().current.as_ref()),
         before: text(all.applied().previous.as_ref()),
         configurations: configurations.collect(),

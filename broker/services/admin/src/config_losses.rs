@@ -1,7 +1,5 @@
 //! Describes the records that a change of settings would delete. Every front end confirms these first.
 
-use std::collections::BTreeSet;
-
 use millrace_client::Client;
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::tiering::REMOTE_STORAGE_ENABLE;
@@ -13,6 +11,7 @@ use crate::cleanup_policy::{
 use crate::config_sources::{Setting, Source, loss, settings};
 use crate::configs::Changes;
 use crate::error::Error;
+use crate::topic_defaults::{dynamic_key, of_brokers};
 
 /// One sentence for each loss. A change of `cleanup.policy` may read the affected topics.
 pub async fn losses(client: &Client, of: &ConfigResource, changes: &Changes) -> Result<Vec<String>, Error> {
@@ -48,34 +47,69 @@ pub async fn losses(client: &Client, of: &ConfigResource, changes: &Changes) -> 
                 }
             }
             (ResourceKind::Broker, BROKER_KEY) => {
-                let policies = added_on_brokers(client, of, changes).await?;
-                losses.extend(inherited_losses(client, policies).await?);
+                let values = values_on_brokers(client, of, TOPIC_KEY, set_value(changes, key)).await?;
+                let policies = values.iter().flat_map(|(before, after)| added(before.as_deref(), after.as_deref()));
+                losses.extend(inherited_losses(client, policies.collect()).await?);
             }
-            _ => losses.extend(loss(key, before, after(key).as_deref())),
+            (ResourceKind::Broker, _) => {
+                if let Some(topic_key) = RETENTION_KEYS.into_iter().find(|it| dynamic_key(it) == Some(key)) {
+                    let values = values_on_brokers(client, of, topic_key, set_value(changes, key)).await?;
+                    losses.extend(values.iter().find_map(|(before, now)| loss(key, before.as_deref(), now.as_deref())));
+                }
+            }
+            (ResourceKind::Topic, _) if RETENTION_KEYS.contains(&key.as_str()) => {
+                let old = before.filter(|_| find(key).is_some_and(|setting| setting.source == own));
+                let reported = loss(key, before, after(key).as_deref());
+                losses.extend(loss_on_brokers(client, key, old, set_value(changes, key)).await?.or(reported));
+            }
+            _ => {}
         }
     }
     Ok(losses)
 }
 
-/// Asks each broker, because the cluster's settings do not show what `server.properties` has.
-async fn added_on_brokers(client: &Client, of: &ConfigResource, changes: &Changes) -> Result<BTreeSet<Policy>, Error> {
-    let own = Source::of(of.kind, &of.name);
-    let mut policies = BTreeSet::new();
-    for broker in client.brokers().await? {
-        let broker = ConfigResource::new(ResourceKind::Broker, broker.id.to_string());
-        if !of.name.is_empty() && of.name != broker.name {
-            continue;
+/// The default of a topic setting on each broker that `of` covers, before and after `of` gets `new`.
+async fn values_on_brokers(
+    client: &Client,
+    of: &ConfigResource,
+    topic_key: &str,
+    new: Option<&str>,
+) -> Result<Vec<(Option<String>, Option<String>)>, Error> {
+    let mut values = Vec::new();
+
+    for (id, mut default) in of_brokers(client, topic_key).await? {
+        let before = default.value().map(str::to_owned);
+        if of.name.is_empty() {
+            default.cluster = new.map(str::to_owned);
+        } else if of.name == id.to_string() {
+            default.broker = new.map(str::to_owned);
         }
-        for setting in settings(client, &broker, &[BROKER_KEY.to_owned()]).await? {
-            let is_overridden = of.name.is_empty() && setting.source == Source::DynamicBrokerConfig;
-            if !is_overridden {
-                let after = value_after(changes, BROKER_KEY, Some(&setting), of.kind, own);
-                policies.extend(added(setting.value.as_deref(), after.as_deref()));
-            }
-        }
+        values.push((before, default.value().map(str::to_owned)));
+    }
+    Ok(values)
+}
+
+/// What any broker would delete if a topic's own retention changes from `old` to `new`.
+async fn loss_on_brokers(
+    client: &Client,
+    key: &str,
+    old: Option<&str>,
+    new: Option<&str>,
+) -> Result<Option<String>, Error> {
+    if old.is_some() && new.is_some() {
+        return Ok(None);
     }
 
-    Ok(policies)
+    match of_brokers(client, key).await {
+        Ok(defaults) => Ok(defaults.iter().find_map(|(_, it)| loss(key, old.or(it.value()), new.or(it.value())))),
+        // The user may be allowed to describe topics but not brokers.
+        Err(Error::Refused { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+fn set_value<'a>(changes: &'a Changes, key: &str) -> Option<&'a str> {
+    changes.set.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_str())
 }
 
 /// The effective value once `changes` are applied at the level `own`.
@@ -86,8 +120,8 @@ fn value_after(
     kind: ResourceKind,
     own: Source,
 ) -> Option<String> {
-    if let Some((_, value)) = changes.set.iter().find(|(name, _)| name == key) {
-        return Some(value.clone());
+    if let Some(value) = set_value(changes, key) {
+        return Some(value.to_owned());
     }
     if changes.unset.iter().any(|name| name == key) { setting?.without(kind, own) } else { setting?.value.clone() }
 }

@@ -33,6 +33,7 @@ pub mod storage_tool;
 pub mod text;
 pub mod tiering;
 pub mod timestamp;
+pub mod topic_defaults;
 pub mod topics;
 pub mod transactions;
 pub mod units;

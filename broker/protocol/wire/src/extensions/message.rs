@@ -260,6 +260,17 @@ structure! {
         configurations: Vec<Configuration>,
         /// Sorted by id.
         brokers: Vec<BrokerRevision>,
+        /// What returns when no revision sets it any more.
+        overwritten: Vec<OverwrittenSetting> as 0,
+    }
+}
+
+structure! {
+    /// The cluster-wide dynamic value that a setting had before the active revision set it.
+    OverwrittenSetting {
+        key: String,
+        /// Null if it had none.
+        value: Option<String>,
     }
 }
 
