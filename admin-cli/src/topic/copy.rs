@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millrace_admin::placement::placed;
+use millrace_admin::reassign::moving;
 use millrace_client::Client;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::admin::topics::NewTopic;
@@ -217,8 +219,9 @@ impl Copy {
         settings: &CopySettings,
         dry_run: bool,
     ) -> Result<bool, Error> {
-        let partitions = source.topics.iter().flat_map(|topic| &topic.partitions);
-        let replicas = partitions.map(|partition| partition.replica_nodes.len()).max();
+        // Listing the moves needs a right on the cluster, which copying does not.
+        let moves = moving(client).await.unwrap_or_default();
+        let replicas = placed(source, &moves).iter().map(|partition| partition.replicas.len()).max();
         let wanted = NewTopic {
             name: self.to.clone(),
             partitions: Some(self.partitions_of(source)),

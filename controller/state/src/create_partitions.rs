@@ -78,7 +78,8 @@ fn expand_topic(
     let parts = match &requested.assignments {
         Some(assignments) => manual(draft, assignments, factor)?,
         None => {
-            let factor = i16::try_from(factor).unwrap_or(i16::MAX);
+            let leaving = topic.partitions.first().map_or(0, |p| p.removing.len());
+            let factor = i16::try_from(factor - leaving).unwrap_or(i16::MAX);
             place(draft.image(), &topic.partitions, loads, added, factor, cx.rng)?
         }
     };

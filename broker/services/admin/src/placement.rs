@@ -103,8 +103,8 @@ pub fn drain(all: &[Placement], leaving: i32, targets: &Racks) -> Result<Vec<Pla
     Ok(moved)
 }
 
-/// Changes the replication factor of the `wanted` partitions. Surplus replicas are removed from the end, which keeps
-/// the preferred leader.
+/// Changes the replication factor of the `wanted` partitions. Surplus replicas leave the fullest rack, from the end,
+/// which keeps the preferred leader.
 ///
 /// # Errors
 /// The first partition with too few brokers.
@@ -121,7 +121,8 @@ pub fn resize(
         while replicas.len() > factor {
             // Remove replicas on fenced or drained brokers first.
             let gone = replicas.iter().rposition(|id| !targets.contains_key(id));
-            replicas.remove(gone.unwrap_or(replicas.len() - 1));
+            let crowded = (0..replicas.len()).max_by_key(|at| rack_mates(targets, &replicas, replicas[*at]));
+            replicas.remove(gone.or(crowded).unwrap_or_default());
         }
         while replicas.len() < factor {
             replicas.push(loads.add(&replicas, false, None).ok_or_else(|| placed.clone())?);
@@ -186,7 +187,7 @@ mod tests {
     fn resize_adds_and_removes_replicas() {
         let all = [placed(0, &[1]), placed(1, &[2, 1, 3])];
         let brokers = brokers(&[(1, "a"), (2, "a"), (3, "b")]);
-        assert_eq!(resize(&all, |_| true, 2, &brokers).unwrap(), [placed(0, &[1, 3]), placed(1, &[2, 1])]);
+        assert_eq!(resize(&all, |_| true, 2, &brokers).unwrap(), [placed(0, &[1, 3]), placed(1, &[2, 3])]);
         assert_eq!(resize(&all, |_| true, 4, &brokers), Err(placed(0, &[1])));
     }
 

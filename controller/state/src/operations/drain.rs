@@ -61,7 +61,7 @@ pub(super) fn plan(
     Ok(OperationKind::Drain { location: holder, path: path.to_owned(), bytes_per_second, throttled_topics: Vec::new() })
 }
 
-fn is_drained(image: &Image, broker: NodeId, dir: Option<DirId>) -> bool {
+pub(super) fn is_drained(image: &Image, broker: NodeId, dir: Option<DirId>) -> bool {
     image.drained().contains(&ReplicaLocation { broker, dir })
 }
 

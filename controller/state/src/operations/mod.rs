@@ -152,11 +152,12 @@ pub(crate) fn apply_manual_reassignments(
     let accepted: Vec<&Reassignment> =
         requests.iter().zip(results).filter(|(_, (_, r))| r.is_ok()).map(|(w, _)| w).collect();
     let operations = Arc::clone(draft.image().operations());
-    for operation in operations.iter().filter(|operation| operation.state == OperationState::Running) {
+    for operation in operations.iter().filter(|operation| !operation.state.is_finished()) {
         let OperationKind::Rebalance { partitions, left, pace } = &operation.kind else { continue };
         let Some(left) = rebalance::amended_plan(draft.image(), left, &accepted) else { continue };
         let mut operation = Operation::clone(operation);
-        if accepted.iter().any(|request| request.replicas.is_none())
+        if operation.state == OperationState::Running
+            && accepted.iter().any(|request| request.replicas.is_none())
             && left.iter().all(|at| at.is_complete(draft.image()))
         {
             // The remaining moves were cancelled. End the operation, and keep them in the history.

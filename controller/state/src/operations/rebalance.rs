@@ -9,6 +9,7 @@ use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, Placement, RebalanceLimits};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId};
 
+use super::drain::is_drained;
 use super::health::{cannot_copy, has_leader, lost_brokers, must_wait};
 use super::{cancel_reassignments, reason_to_yield, throttle};
 use crate::create_topics::validate_assignment;
@@ -37,8 +38,31 @@ pub(super) fn plan(image: &Image, plan: &[Placement], pace: RebalanceLimits) -> 
         validate_assignment(image, replicas, None)?;
     }
 
+    for earlier in image.operations().iter().filter(|operation| !operation.state.is_finished()) {
+        if let Some(Placement { topic, partition, .. }) = undone_placement(image, earlier, plan) {
+            let why = format!(
+                "Operation {} changes the replication factor of {topic}-{partition}, which this plan would undo; \
+                 wait for it, or cancel it.",
+                earlier.id
+            );
+            return Err(invalid_request(why));
+        }
+    }
+
     let partitions = i32::try_from(plan.len()).unwrap_or(i32::MAX);
     Ok(OperationKind::Rebalance { partitions, left: plan.into(), pace })
+}
+
+/// A placement that keeps its partition's present replication factor, although `earlier` is about to change that.
+fn undone_placement<'a>(image: &Image, earlier: &Operation, plan: &'a [Placement]) -> Option<&'a Placement> {
+    let OperationKind::Rebalance { left, .. } = &earlier.kind else { return None };
+    let factors: BTreeMap<_, _> = left.iter().map(|at| ((&at.topic, at.partition), at.replicas.len())).collect();
+
+    plan.iter().find(|at| {
+        let present = image.partition(&at.topic, at.partition).map(|it| it.replicas.len() - it.adding.len());
+        let planned = factors.get(&(&at.topic, at.partition));
+        present == Some(at.replicas.len()) && planned.is_some_and(|planned| *planned != at.replicas.len())
+    })
 }
 
 pub(super) fn advance(
@@ -93,13 +117,19 @@ pub(super) fn advance(
     }
 }
 
-/// Returns the failure reason if the plan needs a broker that is no longer registered, or lost and being drained.
+/// Returns the failure reason if the plan needs a broker that is no longer registered, or is drained.
 fn missing_broker(image: &Image, plan: &[Placement]) -> Option<String> {
     let lost = lost_brokers(image);
     plan.iter().filter(|placement| !placement.is_complete(image)).find_map(|placement| {
         let Placement { topic, partition, replicas } = placement;
         if let Some(broker) = replicas.iter().find(|broker| lost.contains(broker)) {
             return Some(format!("{topic}-{partition} cannot move: broker {broker} is down and has a drain"));
+        }
+
+        let present = image.partition(topic, *partition).map_or(&[][..], |it| &it.replicas);
+        let mut added = replicas.iter().copied().filter(|broker| !present.contains(broker));
+        if let Some(broker) = added.find(|broker| is_drained(image, *broker, None)) {
+            return Some(format!("{topic}-{partition} cannot move: broker {broker} is drained; rebalance again"));
         }
 
         let broker = replicas.iter().find(|broker| image.broker(**broker).is_none())?;

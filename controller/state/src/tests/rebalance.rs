@@ -158,6 +158,53 @@ fn move_reverted_to_a_lost_broker_blocks_nothing() {
 }
 
 #[test]
+fn a_queued_plan_undoes_no_change_of_the_replication_factor() {
+    let mut cluster = uneven();
+    cluster.operate(rebalance(vec![placement(0, &[1, 2, 3]), placement(1, &[1, 2, 3])], 1)).unwrap();
+    cluster.advance();
+    for partition in [0, 1] {
+        let refusal = cluster.operate(rebalance(vec![placement(partition, &[4, 2])], 1)).unwrap_err();
+        assert!(refusal.message.contains("would undo"), "{refusal}");
+    }
+
+    let id = cluster.operate(rebalance(vec![placement(0, &[4, 2, 3]), placement(2, &[4, 2])], 1)).unwrap();
+    let partitions = vec![Reassignment { topic: "t".to_owned(), partition: 2, replicas: Some(vec![1, 2, 3]) }];
+    cluster.run(&Command::AlterPartitionReassignments { partitions, allow_rf_change: true });
+    for _ in 0..6 {
+        catch_up(&mut cluster);
+        cluster.advance();
+    }
+
+    assert_eq!(cluster.operation(id).state, OperationState::Done);
+    assert!(cluster.image.topic("t").unwrap().partitions[..3].iter().all(|it| it.replicas.len() == 3));
+}
+
+#[test]
+fn a_queued_plan_returns_no_replica_to_a_drained_broker() {
+    let mut cluster = uneven();
+    let holder = ReplicaLocation { broker: 2, dir: None };
+    cluster.operate(OperationAction::Drain { holder, path: String::new(), bytes_per_second: 0 }).unwrap();
+    let id = cluster.operate(rebalance(vec![placement(0, &[4, 2])], 1)).unwrap();
+    for _ in 0..8 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+
+    assert!(cluster.operation(id).reason.contains("broker 2 is drained"), "{:?}", cluster.operation(id));
+    assert!(cluster.image.topic("t").unwrap().partitions.iter().all(|it| !it.replicas.contains(&2)));
+}
+
+#[test]
+fn a_partition_that_is_added_during_a_move_gets_its_final_replication_factor() {
+    let mut cluster = uneven();
+    cluster.operate(rebalance(vec![placement(0, &[3, 4])], 1)).unwrap();
+    cluster.advance();
+
+    assert_eq!(super::topics::grow(&mut cluster, "t", 11, None), None);
+    assert_eq!(cluster.image.partition("t", 10).unwrap().replicas.len(), 2);
+}
+
+#[test]
 fn plan_overrides_an_earlier_reassignment() {
     let mut cluster = uneven();
     let partitions = vec![Reassignment { topic: "t".to_owned(), partition: 0, replicas: Some(vec![3]) }];

@@ -244,7 +244,12 @@ fn recreated_topic_has_a_new_id_and_no_configs() {
     assert_eq!(cluster.image.topic_config("c"), None);
 }
 
-fn grow(cluster: &mut Cluster, name: &str, count: i32, assignments: Option<Vec<Vec<NodeId>>>) -> Option<ErrorCode> {
+pub(super) fn grow(
+    cluster: &mut Cluster,
+    name: &str,
+    count: i32,
+    assignments: Option<Vec<Vec<NodeId>>>,
+) -> Option<ErrorCode> {
     let topics = vec![NewPartitions { name: name.into(), count, assignments }];
     let Reply::CreatePartitions(mut results) = cluster.run(&Command::CreatePartitions { topics, validate_only: false })
     else {
