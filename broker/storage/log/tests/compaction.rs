@@ -388,6 +388,25 @@ fn tombstones_cause_one_more_pass_and_leave_the_dirty_range_alone() {
 }
 
 #[test]
+fn a_copied_tombstone_stays_for_delete_retention_ms_after_the_pass_that_removes_its_value() {
+    let dirs = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let [leader, follower] = dirs.each_ref().map(|dir| Replica::open(dir, config()));
+    let copy =
+        || follower.log.append_as_follower(leader.batches(follower.log.end(), i64::MAX).concat().into(), 0).unwrap();
+
+    leader.put(0, "deleted", Some("1"));
+    copy();
+    leader.put(0, "deleted", None);
+    leader.put(0, "last", Some("1"));
+    assert_eq!(leader.offsets_after_cleaning(1_000), [1, 2]);
+    copy();
+
+    assert_eq!(follower.offsets_after_cleaning(2_000), [1, 2]);
+    assert_eq!(follower.offsets_after_cleaning(1_999 + DELETE_RETENTION_MS), [1, 2]);
+    assert_eq!(follower.offsets_after_cleaning(2_000 + DELETE_RETENTION_MS), [2]);
+}
+
+#[test]
 fn a_copied_marker_outlasts_the_pass_that_removes_its_data() {
     let (leader_dir, follower_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (leader, follower) = (Replica::open(&leader_dir, config()), Replica::open(&follower_dir, config()));
@@ -405,7 +424,7 @@ fn a_copied_marker_outlasts_the_pass_that_removes_its_data() {
     end(true);
     assert_eq!(leader.offsets_after_cleaning(1_000), [0, 3]);
     copy();
-    for (now_ms, aborted) in [(2_000, 1), (2_001, 0)] {
+    for (now_ms, aborted) in [(2_000, 1), (2_001, 1), (2_000 + DELETE_RETENTION_MS, 0)] {
         assert_eq!(follower.offsets_after_cleaning(now_ms), [0, 3]);
         assert_eq!(follower.log.aborted_txns(0, 5).unwrap().len(), aborted);
     }

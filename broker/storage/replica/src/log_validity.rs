@@ -50,8 +50,9 @@ impl Partition {
 
     /// Also true if some replica has cleaned its log before `cleanup.policy` changed.
     pub(crate) fn is_compacted(&self) -> bool {
-        self.log().config().cleanup_policy.compact
-            || !self.shared().image().replica_logs(self.key()).cleaners.is_empty()
+        let image = self.shared().image();
+        let logs = image.replica_logs(self.key());
+        self.log().config().cleanup_policy.compact || !logs.cleaners.is_empty() || logs.expiry_offset > 0
     }
 
     /// Whether this follower missed the election after the ISR was empty, and has a more complete log than the winner.

@@ -35,6 +35,8 @@ pub struct BatchFilter {
     pub keys: KeyMap,
     /// If set, it decides in place of `keys`.
     pub survivors: Option<Survivors>,
+    /// No pass over this log has reached the records from this offset on.
+    pub dirty_start: i64,
     /// They cover the records below this offset. Later ones stay untouched.
     pub until: i64,
     pub aborted: Aborted,
@@ -90,6 +92,18 @@ impl BatchFilter {
             return Ok(Some(bytes.clone()));
         }
 
+        let horizon = self.now_ms.saturating_add(self.delete_retention_ms);
+        if batch.last_offset() < self.dirty_start || batch.delete_horizon().is_none_or(|stored| stored >= horizon) {
+            return self.filter(batch, bytes);
+        }
+
+        // Another log's cleaner has set the horizon, while consumers could still read the earlier values from this one.
+        let unpacked = unpack(batch, self.max_message_bytes)?;
+        let renewed = unpacked.retain(&vec![true; unpacked.records().count()], Some(horizon))?.freeze();
+        self.filter(BatchView::new(&renewed).ok_or(DecodeError::Truncated)?, &renewed)
+    }
+
+    fn filter(&mut self, batch: BatchView<'_>, bytes: &Bytes) -> Result<Option<Bytes>, DecodeError> {
         let starts_epoch =
             std::mem::replace(&mut self.progress.leader_epoch, batch.leader_epoch()) != batch.leader_epoch();
         // A replica that copies this log learns the leader epochs from its batches, and needs all to find a divergence.

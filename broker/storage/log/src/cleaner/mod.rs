@@ -114,6 +114,7 @@ impl PartitionLog {
         let mut filter = BatchFilter {
             keys: KeyMap::empty(),
             survivors: None,
+            dirty_start: from,
             until: plan.until,
             aborted: Aborted::new(self.aborted_txns(0, plan.until).ok_or(CleanError::Interrupted)?),
             producers,

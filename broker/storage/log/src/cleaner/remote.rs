@@ -16,7 +16,6 @@ use crate::transactions::CompletedTxn;
 /// One pass: [`RemotePass::map_keys`] for the dirty batches, then [`RemotePass::filter`] for all from the log start.
 pub struct RemotePass {
     filter: BatchFilter,
-    dirty_start: i64,
     is_partial: bool,
 }
 
@@ -33,6 +32,7 @@ impl RemotePass {
         let filter = BatchFilter {
             keys: KeyMap::new(dirty.start, (dirty.end - dirty.start).max(0) as usize, map_bytes),
             survivors: None,
+            dirty_start: dirty.start,
             until: dirty.end,
             aborted: Aborted::new(Vec::new()),
             producers: state.producers.iter().map(|(id, producer)| (id, LastWrite::of(producer))).collect(),
@@ -43,7 +43,7 @@ impl RemotePass {
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             progress: Progress::default(),
         };
-        RemotePass { filter, dirty_start: dirty.start, is_partial: false }
+        RemotePass { filter, is_partial: false }
     }
 
     /// The pass leaves the records from this offset on untouched.
@@ -87,7 +87,7 @@ impl RemotePass {
         filter.keys.hash(unpacked.records(), &mut filter.progress.records)?;
         for record in &filter.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
-            if offset >= self.dirty_start
+            if offset >= filter.dirty_start
                 && let Some(key) = record.key
                 && !filter.keys.insert(key, offset)
             {
@@ -101,16 +101,7 @@ impl RemotePass {
 
     /// What remains of the next batch, whose header is `batch`.
     pub fn filter(&mut self, batch: BatchView<'_>, bytes: &Bytes) -> Result<Option<Bytes>, DecodeError> {
-        let is_first_pass = batch.last_offset() >= self.dirty_start && batch.base_offset() < self.until();
-        if !is_first_pass || !batch.has_delete_horizon() {
-            return self.filter.apply(batch, bytes);
-        }
-
-        // A disk's cleaner has set that horizon, while consumers could still read the earlier values from the bucket.
-        let horizon = self.filter.now_ms.saturating_add(self.filter.delete_retention_ms);
-        let unpacked = unpack(batch, self.filter.max_message_bytes)?;
-        let renewed = unpacked.retain(&vec![true; unpacked.records().count()], Some(horizon))?.freeze();
-        self.filter.apply(BatchView::new(&renewed).ok_or(DecodeError::Truncated)?, &renewed)
+        self.filter.apply(batch, bytes)
     }
 
     pub fn finish(self) -> RemoteCleaning {
