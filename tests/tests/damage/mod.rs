@@ -4,6 +4,7 @@ mod backup;
 mod backup_cut;
 mod backup_load;
 mod clones;
+mod drains;
 mod file_systems;
 mod histories;
 pub mod ledger;

@@ -438,7 +438,11 @@ fn scan_dir(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Resu
         let slot = Slot { dir: dir.clone(), plog, generation: assignment.generation };
         let key = (assignment.topic, assignment.partition);
         match (assignment.role, slots.get(&key)) {
-            (Role::Future, _) => stale.push(slot),
+            (Role::Future, _) => {
+                let (topic_id, partition) = key;
+                tracing::warn!(%topic_id, partition, "the restart cancelled a move to another log directory");
+                stale.push(slot);
+            }
             // On equal generations the later log wins: deleting the other's row failed.
             (Role::Current, Some(other)) if other.generation > slot.generation => stale.push(slot),
             (Role::Current, _) => stale.extend(slots.insert(key, slot)),

@@ -175,6 +175,9 @@ impl LogCopy {
             rows::put_assignment(&mut batch, self.plog.id(), &current);
             let evicted_time = rows::get_evicted_time(&*location.dir.rows()?, location.plog.id())?;
             rows::set_evicted_time(&mut batch, self.plog.id(), evicted_time);
+            if let Some(gap) = rows::get_first_gap(&*location.dir.rows()?, location.plog.id())? {
+                rows::put_first_gap(&mut batch, self.plog.id(), gap);
+            }
 
             let to = self.slot();
             if manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {

@@ -377,6 +377,10 @@ pub fn put_first_gap(out: &mut KvBatch, plog: PlogId, offset: i64) {
     out.put(key(FIRST_GAP, plog), offset.to_be_bytes());
 }
 
+pub(crate) fn get_first_gap(rows: &dyn Kv, plog: PlogId) -> Result<Option<i64>, StoreError> {
+    Ok(get_numbers(rows, FIRST_GAP, plog)?.map(|[offset]| offset))
+}
+
 pub fn delete_first_gap(out: &mut KvBatch, plog: PlogId) {
     out.delete(key(FIRST_GAP, plog));
 }

@@ -4,12 +4,12 @@ use std::sync::{Arc, Barrier};
 
 use millrace_log::manager::NoopObserver;
 use millrace_log::{
-    DirSetup, LeaderAppend, LogDerive, LogDir, LogManager, LogRequest, Origin, PartitionKey, PartitionLog,
+    DirSetup, LeaderAppend, LogDerive, LogDir, LogManager, LogRequest, Origin, PartitionKey, PartitionLog, rows,
 };
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{DirId, TopicId};
 use millrace_records::BatchBuilder;
-use millrace_store::{MemoryDisk, MemoryStore, ReadSpec, StoreError};
+use millrace_store::{KvBatch, MemoryDisk, MemoryStore, ReadSpec, StoreError};
 
 const LOGS: i32 = 8;
 const ROUNDS: usize = 100;
@@ -103,6 +103,19 @@ fn a_returning_directory_does_not_resurrect_a_replaced_log() {
         assert!(manager.slot(key(0)).unwrap().dir.path().ends_with(new.to_string()), "{dirs:?}");
         manager.close().unwrap();
     }
+}
+
+#[test]
+fn a_moved_log_keeps_the_gap_that_a_repair_has_left() {
+    let manager = LogManager::open(vec![dir(3), dir(4)]);
+    let log = log(&manager, 0);
+    let mut batch = KvBatch::default();
+    rows::put_first_gap(&mut batch, manager.slot(key(0)).unwrap().plog, 7);
+    manager.dirs()[0].rows().unwrap().write(batch, true).unwrap();
+
+    move_to(&manager, 0, &log, &manager.dirs()[1]);
+    let gaps = rows::scan_first_gaps(&*manager.dirs()[1].rows().unwrap()).unwrap();
+    assert_eq!(gaps, [(manager.slot(key(0)).unwrap().plog, 7)]);
 }
 
 #[test]

@@ -170,10 +170,9 @@ impl ReplicaManager {
         }
 
         // A failed replica stays, because its copy would appear healthy.
-        let must_move = self
-            .partitions()
-            .into_iter()
-            .filter(|p| p.log_dir().is_drained() && p.failure().is_none() && !running.contains_key(&p.key()));
+        let drained = self.partitions().into_iter().filter(|p| p.log_dir().is_drained() && p.failure().is_none());
+        let failed = self.moves().recently_failed();
+        let must_move = drained.filter(|p| !running.contains_key(&p.key()) && !failed.contains(&p.key()));
         let mut moves = Vec::new();
         let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());
 

@@ -76,7 +76,12 @@ impl MoveTask {
             Err(StoreError::Closed) => {
                 tracing::info!(%topic, partition, %dir, "the partition was closed while it was being moved");
             }
-            Err(error) => tracing::error!(%topic, partition, %dir, %error, "the move to another log directory failed"),
+            Err(error) => {
+                tracing::error!(%topic, partition, %dir, %error, "the move to another log directory failed");
+                if matches!(error, StoreError::Corrupt { .. }) {
+                    self.replicas.moves().record_failure(job.partition.key());
+                }
+            }
         }
         self.end()
     }
