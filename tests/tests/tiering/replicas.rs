@@ -4,17 +4,19 @@ use std::fs;
 
 use anyhow::Result;
 use millrace_tests::cluster::failover::lead;
-use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST};
-use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST, LATEST_TIERED};
+use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::{Dir, Peer};
 use millrace_tests::raw::{Batch, ProducePart, producer_fields};
 use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, millrace, set_on, single_node, start,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, millrace, read_from, set_on, single_node, start,
     start_with, value, wait_logged, write,
 };
+use crate::transactions::producer;
 
 /// The base offset of the record `number`, which has the sequence number 0.
 fn produce_idempotent(cluster: &Cluster, broker: i32, producer_id: i64, number: i64) -> Result<i64> {
@@ -71,6 +73,43 @@ fn an_unclean_election_loses_nothing_that_was_uploaded() -> Result<()> {
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     cluster.stop(2)?;
     check(&cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn an_unclean_leader_ends_the_uploaded_transactions_whose_markers_it_lacks() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 3, 1).set("transaction.state.log.num.partitions", "1");
+    let (_bucket, mut cluster) = start(plan)?;
+    let configs = vec![COPIED[0], ("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
+    cluster.create(&NewTopic { name: TOPIC, partitions: -1, replicas: -1, assignment: vec![vec![1, 2]], configs })?;
+    let begin = |producer: &BaseProducer, value: &str| {
+        producer.begin_transaction()?;
+        producer.send(BaseRecord::<(), _>::to(TOPIC).payload(value)).map_err(|(error, _)| error)?;
+        anyhow::Ok(producer.flush(TIMEOUT)?)
+    };
+
+    // The open transaction keeps the other two's markers out of the bucket.
+    let [aborting, committing, open] = ["a", "c", "o"].map(|id| producer(&cluster, id, "600000").unwrap());
+    begin(&aborting, "aborted")?;
+    begin(&committing, "committed")?;
+    begin(&open, "open")?;
+    cluster.stop(2)?;
+    aborting.abort_transaction(TIMEOUT)?;
+    committing.commit_transaction(TIMEOUT)?;
+    cluster.wait("the upload", TIMEOUT, |cluster| {
+        Ok((cluster.query_offset(TOPIC, 0, LATEST_TIERED)?.offset == 1).then_some(()))
+    })?;
+
+    cluster.kill9(1)?;
+    cluster.start_node(2)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, LATEST)?.offset, 5, "three records and two markers");
+    open.commit_transaction(TIMEOUT)?;
+    begin(&aborting, "later")?;
+    aborting.commit_transaction(TIMEOUT)?;
+
+    cluster.wait("the committed records", TIMEOUT, |cluster| {
+        let records = read_from(cluster, TOPIC, Offset::Beginning, "read_committed")?;
+        Ok(records.iter().map(|record| &record.value).eq(["committed", "open", "later"]).then_some(()))
+    })
 }
 
 /// A stopped node with 3,000 uploaded records, one of which is damaged on its disk.

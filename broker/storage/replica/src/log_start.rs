@@ -19,6 +19,7 @@ use millrace_store::StoreError;
 use crate::error::{DeleteRecordsError, ReadError};
 use crate::partition::Partition;
 use crate::read::run_blocking;
+use crate::state::Writer;
 
 impl Partition {
     /// Durably advances the log start offset to `offset`, or to the high watermark for −1. Returns the new start,
@@ -218,32 +219,55 @@ impl Partition {
         self.log().set_log_start(head.start)
     }
 
-    /// Prepares this idle replica to lead. False if its log does not continue the uploaded records. Blocks on disk.
+    /// Prepares this idle replica to lead. False if it needs the bucket first. Blocks on disk.
     pub(crate) fn align_with(&self, head: &RemoteHead) -> Result<bool, StoreError> {
-        let end = self.log_end_offset();
-        if head.restore.is_some_and(|restore| end < restore.end) {
+        if !self.continues(head)? || self.lacks_markers(head)? {
             return Ok(false);
         }
-
-        if head.root.is_some() {
-            if end < head.end {
-                return Ok(false);
-            }
-
-            let epoch = self.log().epoch_of(head.end - 1)?;
-            // A log that begins after the uploaded records need not know their epochs.
-            let is_unknown = epoch < 0 && self.local_start_offset() >= head.end;
-            // A restore reads a later manifest, in which compaction may have removed all batches of that epoch.
-            let is_compacted = epoch < head.last_epoch && head.restore.is_some_and(|restore| restore.root.is_some());
-            if epoch != head.last_epoch && !is_unknown && !is_compacted {
-                return Ok(false);
-            }
-        } else if end < head.start {
+        if head.root.is_none() && self.log_end_offset() < head.start {
             self.skip_to(head.start)?;
         }
 
         // From now on only the head counts, not what an earlier leader has reported.
         self.log().follow_log_start(head.start)?;
         self.adopt_start(head).map(|()| true)
+    }
+
+    /// Whether a transaction is open here although the bucket has its outcome, as after an unclean election.
+    fn lacks_markers(&self, head: &RemoteHead) -> Result<bool, StoreError> {
+        if head.root.is_none() || self.has_marker_writer(head) {
+            return Ok(false);
+        }
+
+        self.log().load()?;
+        Ok(self.log().first_open_txn().is_some_and(|first| first < head.end))
+    }
+
+    /// With the batches up to a consistent cut, the coordinators end the open transactions. A link copies their markers.
+    pub(crate) fn has_marker_writer(&self, head: &RemoteHead) -> bool {
+        head.restore.is_some_and(|restore| restore.root.is_some()) || self.is_link_copy()
+    }
+
+    pub(crate) fn is_link_copy(&self) -> bool {
+        matches!(self.locked_state().writer, Writer::Link | Writer::Nobody)
+    }
+
+    /// Whether this log continues the uploaded records. Blocks on disk.
+    pub(crate) fn continues(&self, head: &RemoteHead) -> Result<bool, StoreError> {
+        let end = self.log_end_offset();
+        if head.restore.is_some_and(|restore| end < restore.end) {
+            return Ok(false);
+        }
+
+        if head.root.is_none() || end < head.end {
+            return Ok(head.root.is_none());
+        }
+
+        let epoch = self.log().epoch_of(head.end - 1)?;
+        // A log that begins after the uploaded records need not know their epochs.
+        let is_unknown = epoch < 0 && self.local_start_offset() >= head.end;
+        // A restore reads a later manifest, in which compaction may have removed all batches of that epoch.
+        let is_compacted = epoch < head.last_epoch && head.restore.is_some_and(|restore| restore.root.is_some());
+        Ok(epoch == head.last_epoch || is_unknown || is_compacted)
     }
 }

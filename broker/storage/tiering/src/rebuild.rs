@@ -71,10 +71,15 @@ async fn rebuild_leader(
 ) -> Result<(), TieringError> {
     let head = &rebuild.head;
     let state = load_state(objects, head.root).await?;
-    // With the batches up to a consistent cut, the coordinators end the open transactions. A link copies their markers.
     let cut = head.restore.filter(|restore| restore.root.is_some());
-    let has_writer = cut.is_some() || rebuild.is_copy();
-    let markers = if has_writer { Vec::new() } else { state.closing_markers(&last_aborted(objects, head).await?) };
+    let markers = if rebuild.has_marker_writer() {
+        Vec::new()
+    } else {
+        state.closing_markers(&last_aborted(objects, head).await?)
+    };
+    if replicas.lead_after_markers(rebuild, &markers, now_ms)? {
+        return Ok(());
+    }
 
     // Coordinators load from the disk.
     let is_whole = is_service_state(rebuild.partition.topic());

@@ -55,8 +55,12 @@ impl Scan {
                 continue;
             }
 
-            for batch in objects.block(entry.location).await?.batches() {
-                let time_ms = if batch.max_timestamp() >= 0 { batch.max_timestamp() } else { entry.newest_ms };
+            // As on a disk, a batch without a timestamp expires with the next one that has one.
+            let block = objects.block(entry.location).await?;
+            let mut timed = block.batches().filter(|batch| batch.max_timestamp() >= 0).peekable();
+            for batch in block.batches() {
+                timed.next_if(|earlier| earlier.base_offset() < batch.base_offset());
+                let time_ms = timed.peek().map_or(entry.newest_ms, |timed| timed.max_timestamp());
                 if !self.try_delete(batch.last_offset() + 1, batch.bytes().len() as u64, time_ms) {
                     return Ok(());
                 }

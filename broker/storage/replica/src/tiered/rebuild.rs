@@ -6,16 +6,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_log::{PartitionLog, RemoteState, Replacement};
+use millrace_log::{Origin, PartitionLog, RemoteState, Replacement};
 use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION};
 use millrace_metadata::tiering::{Damage, RemoteHead};
+use millrace_records::Marker;
+use millrace_records::batch::set_offset_and_epoch;
 
 use crate::follower::FollowError;
 use crate::high_watermark::LogObserver;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::pending_work::Seed;
-use crate::state::Writer;
 
 /// A replica that waits for the bucket.
 pub struct Rebuild {
@@ -34,9 +35,15 @@ pub struct RebuiltLog<'a> {
 }
 
 impl Rebuild {
-    /// Whether a link continues the log, so that the leader must not use an offset for a batch of its own.
+    /// Whether a link continues the log.
+    #[doc(hidden)]
     pub fn is_copy(&self) -> bool {
-        matches!(self.partition.locked_state().writer, Writer::Link | Writer::Nobody)
+        self.partition.is_link_copy()
+    }
+
+    /// Whether someone else ends the transactions that are open at the end of the uploaded records.
+    pub fn has_marker_writer(&self) -> bool {
+        self.partition.has_marker_writer(&self.head)
     }
 
     /// Whether a reassignment adds this replica, and keeps the old ones only if the bucket turns out to be damaged.
@@ -69,6 +76,26 @@ impl Rebuild {
         let logs = &partition.shared().logs;
         let replacement = logs.begin_replacement_of(partition.key(), partition.log(), bytes, observer.clone())?;
         Ok(RebuiltLog { rebuild: self, replacement, observer })
+    }
+
+    /// Appends to the replica's own log.
+    fn append_markers(&self, markers: &[Marker], now_ms: i64) -> Result<(), FollowError> {
+        let partition = &self.partition;
+        let state = partition.locked_state();
+        if state.leader_epoch != self.leader_epoch || partition.is_leader() {
+            return Err(FollowError::Stale);
+        }
+
+        for marker in markers {
+            let mut batch = marker.encode(now_ms);
+            set_offset_and_epoch(&mut batch, partition.log().end(), self.leader_epoch);
+            let appended = partition.log().replicate(batch.freeze(), self.leader_epoch, Origin::Coordinator)?;
+            if let Some(error) = appended.stopped {
+                return Err(FollowError::Append(error));
+            }
+            partition.progress().appended(appended.end, appended.bytes as u64);
+        }
+        Ok(())
     }
 }
 
@@ -166,6 +193,28 @@ impl ReplicaManager {
         tracing::warn!(topic = %partition.topic(), partition = partition.index(), discarded_end, end, "the leader lacked uploaded records, and continues after them");
         self.end_rebuild(partition, *leader_epoch);
         Ok(())
+    }
+
+    /// Lets the leader keep a log that continues the uploaded records, after ending the uploaded transactions that are
+    /// still open in it. `markers` have their outcomes. False if the log must be replaced. Blocks on disk.
+    pub fn lead_after_markers(&self, rebuild: &Rebuild, markers: &[Marker], now_ms: i64) -> Result<bool, FollowError> {
+        let Rebuild { partition, leader_epoch, head, .. } = rebuild;
+        if rebuild.has_marker_writer() || !partition.continues(head)? {
+            return Ok(false);
+        }
+
+        let mut open = partition.log().producers()?;
+        open.retain(|(_, producer)| (0..head.end).contains(&producer.txn_first_offset));
+        let outcomes = open.iter().map(|(id, producer)| {
+            let marker = markers.iter().find(|marker| marker.producer_id == *id)?;
+            Some(Marker { producer_epoch: producer.epoch, ..*marker })
+        });
+        let Some(missing) = outcomes.collect::<Option<Vec<Marker>>>() else { return Ok(false) };
+
+        rebuild.append_markers(&missing, now_ms)?;
+        tracing::warn!(topic = %partition.topic(), partition = partition.index(), count = missing.len(), "the leader lacked markers of uploaded transactions, and has written them again");
+        self.end_rebuild(partition, *leader_epoch);
+        Ok(true)
     }
 
     /// Lets the follower continue after the uploaded batches, which have `state`. Blocks on disk.

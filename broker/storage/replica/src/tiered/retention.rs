@@ -233,15 +233,25 @@ impl Partition {
     pub fn upload_end(&self, from: i64, now_ms: i64) -> Result<i64, StoreError> {
         let config = self.log().config();
         let high_watermark = self.high_watermark();
-        if config.remote.is_copy_disabled || high_watermark <= from {
+        // A restore point keeps its objects, with other topics' records, until the uploads have passed it.
+        let restore = self.log().remote_head().and_then(|head| head.restore).filter(|restore| restore.root.is_some());
+        let restored = restore.map_or(from, |restore| restore.end.max(from));
+        let limit = if config.remote.is_copy_disabled { restored } else { i64::MAX };
+        if high_watermark.min(limit) <= from {
             return Ok(from);
         }
 
         self.log().load()?;
-        let stable = self.log().last_stable_offset(high_watermark).unwrap_or(from).max(from);
-        match config.remote.copy_lag(config.retention()) {
-            Some(lag) if !is_short_of_space(&self.log_dir()) => self.log().retained_from(from..stable, lag, now_ms),
-            _ => Ok(stable),
+        let stable = self.log().last_stable_offset(high_watermark).unwrap_or(from).clamp(from, limit);
+        let Some(mut lag) = config.remote.copy_lag(config.retention()).filter(|_| !is_short_of_space(&self.log_dir()))
+        else {
+            return Ok(stable);
+        };
+
+        // Cleaners stop at the last upload.
+        if config.cleanup_policy.compact && !(0..config.max_compaction_lag_ms).contains(&lag.ms) {
+            lag.ms = config.max_compaction_lag_ms;
         }
+        Ok(self.log().retained_from(from..stable, lag, now_ms)?.max(restored.min(stable)))
     }
 }
