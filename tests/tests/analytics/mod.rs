@@ -151,6 +151,11 @@ mod full {
     }
 
     #[test]
+    fn a_ready_snapshot_has_committed_its_output() -> Result<()> {
+        machine()?.python("applications", "committed_snapshot")
+    }
+
+    #[test]
     fn application_failures_state_their_cause() -> Result<()> {
         machine()?.python("applications", "failures")
     }

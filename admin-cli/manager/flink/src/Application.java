@@ -160,6 +160,9 @@ final class Application {
                             .get()
                     : running.triggerSavepoint(target, SavepointFormatType.NATIVE)
                             .get();
+            if (!stops) {
+                commitOutput();
+            }
             run.complete(request, new Path(location).getName());
             return stops;
         } catch (ExecutionException error) {
@@ -171,6 +174,15 @@ final class Application {
             }
             return false;
         }
+    }
+
+    /**
+     * A savepoint leaves its transactions open, and a restore after their timeout would lose their output. Sinks commit
+     * them when told that a later checkpoint is complete, and the second checkpoint follows that message.
+     */
+    private void commitOutput() throws Exception {
+        cluster.checkpoint(running.getJobID());
+        cluster.checkpoint(running.getJobID());
     }
 
     private static boolean endsSoon(CompletableFuture<?> result) {

@@ -22,6 +22,7 @@ import org.apache.flink.client.deployment.StandaloneClusterId;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.PipelineOptions;
 import org.apache.flink.configuration.RestOptions;
+import org.apache.flink.core.execution.CheckpointType;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.PipelineExecutor;
 import org.apache.flink.core.execution.PipelineExecutorFactory;
@@ -142,6 +143,18 @@ final class Cluster implements PipelineExecutorServiceLoader, PipelineExecutorFa
                             || !job.getJobState().isGloballyTerminalState())
                     .findAny()
                     .map(job -> new ClusterClientJobClientAdapter<>(provider, id, Cluster.class.getClassLoader()));
+        }
+    }
+
+    /** Returns when a new checkpoint of the job is complete. */
+    void checkpoint(JobID id) throws Exception {
+        if (embedded != null) {
+            embedded.get().triggerCheckpoint(id).get();
+            return;
+        }
+        var provider = new StandaloneClusterDescriptor(settings).retrieve(StandaloneClusterId.getInstance());
+        try (var client = provider.getClusterClient()) {
+            await(client.triggerCheckpoint(id, CheckpointType.CONFIGURED));
         }
     }
 

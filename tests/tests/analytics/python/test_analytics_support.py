@@ -126,6 +126,11 @@ class Application:
     def snapshot(self, name):
         return self.call("describe_application_snapshot", SnapshotName=name)["SnapshotDetails"]
 
+    def take_snapshot(self, name):
+        self.call("create_application_snapshot", SnapshotName=name)
+        wait_for("the snapshot", lambda: self.snapshot(name)["SnapshotStatus"] != "CREATING", PATIENCE)
+        assert self.snapshot(name)["SnapshotStatus"] == "READY"
+
     def exists(self):
         return any(it["ApplicationName"] == self.name for it in self.api.list_applications()["ApplicationSummaries"])
 

@@ -85,8 +85,7 @@ def exactly_once():
             manager.kill()
             feed.wait_for_output()
             manager.start()
-            application.call("create_application_snapshot", SnapshotName="first")
-            wait_for("the snapshot", lambda: application.snapshot("first")["SnapshotStatus"] == "READY", PATIENCE)
+            application.take_snapshot("first")
             assert application.pid() == pid
 
             # The restart must use the newest checkpoint, and not the older snapshot.
@@ -109,6 +108,21 @@ def exactly_once():
         created = application.snapshot("first")["SnapshotCreationTimestamp"]
         application.call("delete_application_snapshot", SnapshotName="first", SnapshotCreationTimestamp=created)
         wait_for("the deletion", lambda: len(list((DATA / "applications/scores/snapshots").iterdir())) == 2)
+        application.delete()
+
+
+def committed_snapshot():
+    with Broker(), Manager() as manager:
+        produce("numbers", [{"id": 1}])
+        application = Application(manager, "copy", {"TextContent": "CREATE TABLE copies AS SELECT id FROM numbers"})
+        rare = {"CheckpointIntervalUpdate": 600_000, "MinPauseBetweenCheckpointsUpdate": 240_000}
+        application.update(status="READY", FlinkApplicationConfigurationUpdate={"CheckpointConfigurationUpdate": rare})
+        assert application.start() is None
+        wait_for("the output", lambda: millrace("consume", "copies", "--uncommitted"), PATIENCE)
+
+        application.take_snapshot("first")
+        application.stop(Force=True)
+        wait_for("the commit", lambda: committed("copies"), 20)
         application.delete()
 
 

@@ -107,6 +107,7 @@ def existing():
             # The job continues without its runner, and the next runner must not submit a second one.
             kill_in_transaction(application)
             feed.wait_for_output()
+            application.take_snapshot("remote")
             application.stop()
             assert states() == ["FINISHED"]
             assert application.start() is None
