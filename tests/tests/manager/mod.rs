@@ -76,6 +76,16 @@ fn a_manager_that_a_command_starts_keeps_the_keys_and_the_audit_log() -> Result<
 }
 
 #[test]
+fn brokers_follow_the_managers_key_file_and_run_its_image() -> Result<()> {
+    Machine::isolated()?.python("access", "another_key_file")
+}
+
+#[test]
+fn an_operation_that_cannot_begin_ends() -> Result<()> {
+    Machine::isolated()?.python("updates", "endless_wait")
+}
+
+#[test]
 fn an_application_keeps_its_arn_when_policies_begin() -> Result<()> {
     Machine::isolated()?.python("access", "application_arn")
 }

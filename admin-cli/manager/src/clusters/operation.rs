@@ -75,6 +75,10 @@ impl Action {
         }
     }
 
+    fn restarts_any(self, nodes: &[i32]) -> bool {
+        matches!(self, Action::Restart(id) | Action::Resize(id) if nodes.contains(&id))
+    }
+
     fn undo(self) -> Option<Action> {
         match self {
             Action::Restart(_) | Action::Resize(_) | Action::SetMetrics => Some(self),
@@ -158,8 +162,7 @@ impl Operation {
 
     /// Moves the restarts of these nodes to the front. Call it before the first step begins.
     pub fn restart_first(&mut self, nodes: &[i32]) {
-        let is_first = |action| matches!(action, Action::Restart(id) | Action::Resize(id) if nodes.contains(&id));
-        self.steps.sort_by_key(|step| !is_first(step.action));
+        self.steps.sort_by_key(|step| !step.action.restarts_any(nodes));
     }
 
     /// Whether a step after the current one restarts the node.
@@ -186,8 +189,8 @@ impl Operation {
     }
 
     /// Fails the current step. The first failure also replaces the later steps with a rollback, which removes the
-    /// `added` brokers.
-    pub fn fail(&mut self, cause: String, added: &[i32]) {
+    /// `added` brokers. It also covers the nodes that have `restarted` with the target before their turn.
+    pub fn fail(&mut self, cause: String, added: &[i32], restarted: &[i32]) {
         if let Some(step) = self.step_mut() {
             step.status = StepStatus::Failed;
         }
@@ -200,7 +203,11 @@ impl Operation {
             step.status = StepStatus::Cancelled;
         }
 
-        let begun = self.steps.iter().rev().filter(|step| step.status != StepStatus::Cancelled);
+        let begun = self
+            .steps
+            .iter()
+            .rev()
+            .filter(|step| step.status != StepStatus::Cancelled || step.action.restarts_any(restarted));
         let rollback: Vec<Step> = begun.filter_map(|step| step.action.undo()).map(Step::new).collect();
         self.steps.extend(rollback);
 
@@ -233,12 +240,12 @@ mod tests {
         let mut operation =
             Operation::new(String::new(), Kind::DecreaseBrokerCount, Spec::default(), target, actions, 0);
         operation.steps[0].status = StepStatus::Completed;
-        operation.fail("first".into(), &[]);
+        operation.fail("first".into(), &[], &[]);
         let open = |operation: &Operation| -> Vec<Action> {
             operation.steps.iter().filter(|step| step.is_open()).map(|step| step.action).collect()
         };
         assert_eq!(open(&operation), [Undrain(4), Undrain(5)]);
-        operation.fail("second".into(), &[]);
+        operation.fail("second".into(), &[], &[]);
         assert_eq!((open(&operation), operation.error.as_deref()), (vec![Undrain(5)], Some("first")));
         assert_eq!(operation.goal(), &Spec::default());
     }

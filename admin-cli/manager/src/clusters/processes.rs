@@ -11,10 +11,12 @@ use super::operation::Step;
 use super::properties;
 use super::record::{Cluster, Node};
 use super::service::Clusters;
+use super::spec::Listener;
 use super::supervisor::{NodeStatus, Supervisor};
 use crate::error::Result;
 use crate::files;
 use crate::process::{Launch, Process};
+use crate::settings::Settings;
 
 /// A broker that exits this often in a row fails the step that starts it.
 const MAX_START_FAILURES: u32 = 3;
@@ -83,6 +85,12 @@ impl Supervisor for Processes<'_> {
         Ok(())
     }
 
+    fn has_other_keys(&self, cluster: &Cluster, node: &Node) -> Result<bool> {
+        let settings = Settings::read_if_exists(&self.0.node_dir(cluster, node.id).join(SETTINGS_FILE))?;
+        let has_iam = cluster.spec.listeners().contains(&Listener::Iam);
+        Ok(has_iam && settings.get(properties::KEYS_LOCATION).is_some_and(|path| Path::new(path) != self.0.keys))
+    }
+
     fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus> {
         let status = self.process(cluster, node).status()?;
         let pid = status.pid();
@@ -90,6 +98,7 @@ impl Supervisor for Processes<'_> {
 
         Ok(NodeStatus {
             incarnation: Some(status.started_ms),
+            started_ms: Some(status.started_ms),
             is_current: true,
             pid,
             http_address: pid.map(|_| cluster.http_address(node)),

@@ -14,6 +14,7 @@ use crate::settings::Settings;
 pub const ADMIN_FILE: &str = "admin.properties";
 /// The file in a broker's directory that holds the cluster's CA and [`client_authorities`].
 pub const CLIENT_AUTHORITIES_FILE: &str = "client-cas.pem";
+pub const KEYS_LOCATION: &str = "sasl.aws.msk.iam.keys.location";
 
 /// The settings that do not depend on where a node runs.
 pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
@@ -212,7 +213,7 @@ fn secure(settings: &mut Settings, cluster: &Cluster, listener: Listener, name: 
         Listener::Scram => settings.set(format!("{prefix}sasl.enabled.mechanisms"), "SCRAM-SHA-512"),
         Listener::Iam => {
             settings.set(format!("{prefix}sasl.enabled.mechanisms"), "AWS_MSK_IAM,OAUTHBEARER");
-            settings.set("sasl.aws.msk.iam.keys.location", files.keys.display());
+            settings.set(KEYS_LOCATION, files.keys.display());
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 
-use super::operation::{Action, Operation, StepStatus};
+use super::operation::{Action, Kind, Operation, StepStatus};
 use super::record::{Cluster, Node};
 use super::service::Clusters;
 use super::steps::{self, Progress};
@@ -50,6 +50,10 @@ impl Workload for Clusters {
 
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, "startedz").await?;
+            if problem.is_none() && self.reboot_for_keys(&cluster)? {
+                return Ok(Next::Soon);
+            }
+
             let next = if problem.is_some() { Next::Soon } else { Next::Later };
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };
@@ -65,7 +69,10 @@ impl Workload for Clusters {
         if matches!(progress, Progress::Failed(_)) && cluster.is_creating() {
             self.stop_all(&cluster).await?;
         }
-        self.store.set(name, |cluster| record(cluster, progress))?;
+
+        let is_failed = matches!(progress, Progress::Failed(_));
+        let restarted = if is_failed { self.started_since(&cluster, operation.created_ms)? } else { Vec::new() };
+        self.store.set(name, |cluster| record(cluster, progress, &restarted))?;
         Ok(Next::Soon)
     }
 
@@ -75,6 +82,40 @@ impl Workload for Clusters {
 }
 
 impl Clusters {
+    /// Begins to reboot the brokers that use a former `--keys` file, and returns whether it did. After a failed reboot
+    /// it waits for the operator's next operation, which another attempt would block.
+    fn reboot_for_keys(&self, cluster: &Cluster) -> Result<bool> {
+        if cluster.operations.last().is_some_and(|last| last.kind == Kind::RebootNode && last.error.is_some()) {
+            return Ok(false);
+        }
+
+        let mut outdated = Vec::new();
+        for node in &cluster.nodes {
+            if self.supervisor().has_other_keys(cluster, node)? {
+                outdated.push(node.id);
+            }
+        }
+        if outdated.is_empty() {
+            return Ok(false);
+        }
+
+        let name = &cluster.meta.name;
+        tracing::info!("rebooting the brokers of cluster {name}, because they use another key file");
+        let reboot =
+            |cluster: &mut Cluster| cluster.begin(Kind::RebootNode, cluster.spec.clone(), &outdated, [].into());
+        self.store.update(name, reboot).map(|_| true)
+    }
+
+    fn started_since(&self, cluster: &Cluster, since_ms: u64) -> Result<Vec<i32>> {
+        let mut started = Vec::new();
+        for node in cluster.all_nodes() {
+            if self.supervisor().status(cluster, node)?.started_ms.is_some_and(|ms| ms >= since_ms) {
+                started.push(node.id);
+            }
+        }
+        Ok(started)
+    }
+
     /// Returns whether all nodes have exited.
     async fn stop_all(&self, cluster: &Cluster) -> Result<bool> {
         let supervisor = self.supervisor();
@@ -83,7 +124,7 @@ impl Clusters {
     }
 }
 
-fn record(cluster: &mut Cluster, progress: Progress) {
+fn record(cluster: &mut Cluster, progress: Progress, restarted: &[i32]) {
     let mark = |status, baseline: Option<u64>| {
         move |operation: &mut Operation| {
             if let Some(step) = operation.step_mut() {
@@ -103,7 +144,7 @@ fn record(cluster: &mut Cluster, progress: Progress) {
         }
         Progress::Failed(cause) => {
             let added: Vec<i32> = cluster.added_nodes().iter().rev().map(|node| node.id).collect();
-            cluster.advance(|operation| operation.fail(cause, &added));
+            cluster.advance(|operation| operation.fail(cause, &added, restarted));
         }
     }
 }

@@ -56,6 +56,8 @@ pub struct Clusters {
     pub(super) configurations: Store<Configuration>,
     pub(super) vpc_connections: Store<VpcConnection>,
     pub(crate) replicators: Store<Replicator>,
+    /// Held from the check for a circle of replicators until the new one is stored.
+    pub(super) replicator_creation: Mutex<()>,
     pub(super) aws_secrets: AwsSecrets,
     /// When each cluster's SCRAM secrets were last read, by its id. Whoever changes SCRAM users holds the lock.
     pub(super) scram_refreshes: Mutex<BTreeMap<String, Instant>>,
@@ -86,6 +88,7 @@ impl Clusters {
             vpc_connections: Store::open(data_dir, "vpc connection")?,
             replicators: Store::open(data_dir, "replicator")?,
             aws_secrets: AwsSecrets::new(data_dir),
+            replicator_creation: Mutex::default(),
             scram_refreshes: Mutex::default(),
             placement,
             kubernetes,

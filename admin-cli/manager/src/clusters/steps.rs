@@ -10,10 +10,13 @@ use super::operation::{Action, Kind, Operation, Step};
 use super::record::{Cluster, Node};
 use super::service::Clusters;
 use crate::error::{Result, ensure};
+use crate::process::now_ms;
 use crate::settings::Settings;
 
 /// A broker gets this long to transfer its leaderships.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(60);
+/// An operation that cannot restart its first broker for this long fails, because it may block the update that helps.
+const MAX_FIRST_WAIT_MS: u64 = 10 * 60_000;
 /// The default of `millrace broker drain`.
 const DRAIN_BYTES_PER_SECOND: i64 = 25_000_000;
 /// A cluster refuses an empty revision, so it gets one with a setting that it ignores.
@@ -114,6 +117,10 @@ async fn restart(
 ) -> Result<Progress> {
     let supervisor = clusters.supervisor();
     let status = supervisor.status(cluster, node)?;
+    if operation.error.is_some() && status.started_ms.is_some_and(|ms| ms < operation.created_ms) {
+        return Ok(Progress::Done);
+    }
+
     let is_resize = matches!(step.action, Action::Resize(_));
     let endpoint = if is_resize { "startedz" } else { "readyz" };
     let Some(baseline) = step.baseline else {
@@ -132,31 +139,45 @@ async fn restart(
 
     // Stopping a broker that does not serve costs no availability.
     let problem = clusters.probe(cluster, node, "startedz").await?;
-    if cluster.nodes.len() > 1 && (status.is_ready || problem.is_none()) {
-        if let Some(problem) = clusters.probe_all(cluster, "startedz").await? {
-            return Ok(Progress::Waiting(problem));
-        }
-
-        let others = cluster.nodes.iter().map(|other| other.id).filter(|id| *id != node.id);
-        let awaited = if is_resize { operation.resized() } else { others.collect() };
-        let admin = clusters.admin(cluster).await?;
-        if let Some(replica) = admin.lagging_replica(&awaited).await? {
-            return Ok(Progress::Waiting(replica));
-        }
-
-        // A replica on a full volume cannot catch up before the resize.
-        let mut risks = admin.stop_risks(node.id).await?;
-        risks.retain(|risk| !is_resize || risk.cause != Cause::MissingReplica);
-        if !risks.is_empty() {
-            let reasons: Vec<String> = risks.into_iter().map(|risk| risk.what).collect();
-            return Ok(Progress::Waiting(format!("{} {} may not stop: {}", node.role(), node.id, reasons.join("; "))));
-        }
+    if cluster.nodes.len() > 1
+        && (status.is_ready || problem.is_none())
+        && let Some(why) = reason_to_wait(clusters, cluster, node, operation, is_resize).await?
+    {
+        let is_first = operation.steps.first() == Some(step);
+        let is_overdue = step.started_ms.is_some_and(|ms| now_ms().saturating_sub(ms) > MAX_FIRST_WAIT_MS);
+        return Ok(if is_first && is_overdue { Progress::Failed(why) } else { Progress::Waiting(why) });
     }
 
     if !supervisor.restart(cluster, node, SHUTDOWN_GRACE).await? {
         return Ok(Progress::Waiting("the disruption budget allows no restart until all pods are ready".to_owned()));
     }
     Ok(Progress::Waiting(problem.unwrap_or_else(|| format!("{} {} is restarting", node.role(), node.id))))
+}
+
+/// Why the node may not stop yet.
+async fn reason_to_wait(
+    clusters: &Clusters,
+    cluster: &Cluster,
+    node: &Node,
+    operation: &Operation,
+    is_resize: bool,
+) -> Result<Option<String>> {
+    if let Some(problem) = clusters.probe_all(cluster, "startedz").await? {
+        return Ok(Some(problem));
+    }
+
+    let others = cluster.nodes.iter().map(|other| other.id).filter(|id| *id != node.id);
+    let awaited = if is_resize { operation.resized() } else { others.collect() };
+    let admin = clusters.admin(cluster).await?;
+    if let Some(replica) = admin.lagging_replica(&awaited).await? {
+        return Ok(Some(replica));
+    }
+
+    // A replica on a full volume cannot catch up before the resize.
+    let mut risks = admin.stop_risks(node.id).await?;
+    risks.retain(|risk| !is_resize || risk.cause != Cause::MissingReplica);
+    let reasons: Vec<String> = risks.into_iter().map(|risk| risk.what).collect();
+    Ok((!reasons.is_empty()).then(|| format!("{} {} may not stop: {}", node.role(), node.id, reasons.join("; "))))
 }
 
 /// From its baseline on, this step keeps the broker from being started.

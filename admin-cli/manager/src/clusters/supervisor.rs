@@ -13,6 +13,8 @@ pub struct NodeStatus {
     /// Changes when [`Supervisor::restart`] has taken effect: a process's start time, or a part of a pod's UID.
     /// `None` without a pod.
     pub incarnation: Option<u64>,
+    /// When its process started. `None` on Kubernetes, where a node keeps its settings until its turn.
+    pub started_ms: Option<u64>,
     /// False if it may have started with older settings.
     pub is_current: bool,
     pub pid: Option<u32>,
@@ -36,6 +38,9 @@ pub trait Supervisor: Send + Sync {
     /// # Errors
     /// [`crate::Error::Invalid`] if the settings will not be accepted.
     async fn ensure_running(&self, cluster: &Cluster, nodes: &[&Node]) -> Result<()>;
+
+    /// Whether it accepts the keys of another file than the manager does.
+    fn has_other_keys(&self, cluster: &Cluster, node: &Node) -> Result<bool>;
 
     fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus>;
 

@@ -313,6 +313,28 @@ def hosts():
         millrace("cluster", "delete", "demo", "--yes")
 
 
+def another_key_file():
+    rights = [allow(["kafka:*", "kafka-cluster:*"])]
+    for name, user in [("old.json", "leaver"), ("new.json", "joiner")]:
+        write_private(HOME / name, json.dumps(key_file({"admin": rights, user: rights})))
+
+    with Manager("--keys", "old.json") as manager:
+        arn = manager.create("safe", brokers=1, **IAM)
+        key_user(manager, arn, "leaver").run("topic", "list")
+
+    with Manager("--keys", "new.json") as manager:
+        wait_for("the new keys", lambda: key_user(manager, arn, "joiner").attempt("topic", "list").returncode == 0)
+        key_user(manager, arn, "leaver").denied("topic", "list", reason="authentic")
+
+        def add_image(request, **_):
+            request.url += "?dockerImage=other"
+
+        manager.kafka.meta.events.register("before-sign.kafka.CreateClusterV2", add_image)
+        with fails("AccessDeniedException", "CreateConnector"):
+            manager.create("other", brokers=1)
+        manager.delete(arn)
+
+
 def stored_options():
     log = HOME / "audit.log"
     with Manager("--keys", "keys.json", "--audit-log", log.name):

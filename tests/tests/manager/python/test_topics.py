@@ -3,6 +3,7 @@
 import json
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 
 from test_support import (
     OFFLINE,
@@ -46,6 +47,12 @@ def rights():
         east, west = manager.create("east", **IAM), manager.create("west", **IAM)
         for name in ("orders", "payments"):
             millrace(*admin("east"), "topic", "create", name)
+
+        with ThreadPoolExecutor() as pool:
+            ways = [("forth", east, west), ("back", west, east)]
+            created = [pool.submit(replicate, manager.kafka, *way) for way in ways]
+        [first] = [it.result() for it in created if not it.exception()]
+        delete_replicator(manager, first)
 
         arn = replicate(manager.kafka, "out", east, west)
         for naming in ("IDENTICAL", "PREFIXED_WITH_SOURCE_CLUSTER_ALIAS"):

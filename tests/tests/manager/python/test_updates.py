@@ -6,7 +6,7 @@ import subprocess
 import threading
 import urllib.request
 
-from test_support import DATA, ON, Manager, admin, attempt, fails, millrace, pids, setting, status, wait_for
+from test_support import DATA, ON, Manager, admin, attempt, fails, kill, millrace, pids, setting, status, wait_for
 
 
 class Load:
@@ -118,14 +118,38 @@ def rollback():
         tls_ports = [node["client_ports"][1] for node in record["nodes"]]
         transit = {"EncryptionInTransit": {"ClientBroker": "TLS_PLAINTEXT"}}
         with socket.create_server(("127.0.0.1", tls_ports[1])):
-            failed = manager.finish(manager.begin("update_security", arn, EncryptionInfo=transit), "UPDATE_FAILED")
+            operation = manager.begin("update_security", arn, EncryptionInfo=transit)
+            # It restarts before its turn.
+            kill(pids("back")[4])
+            failed = manager.finish(operation, "UPDATE_FAILED")
         assert str(tls_ports[1]) in failed["ErrorInfo"]["ErrorString"], failed
         assert steps(failed)[1:3] == [("RESTART_BROKER_2", "FAILED"), ("RESTART_BROKER_3", "CANCELLED")]
-        with socket.socket() as client:
-            assert client.connect_ex(("127.0.0.1", tls_ports[0])) != 0
+        for port in tls_ports:
+            with socket.socket() as client:
+                assert client.connect_ex(("127.0.0.1", port)) != 0, (port, tls_ports)
         assert "BootstrapBrokerStringTls" not in manager.kafka.get_bootstrap_brokers(ClusterArn=arn)
         assert manager.cluster(arn)["State"] == "ACTIVE" and all(pids("back").values())
         millrace("-b", servers, "produce", "wide", stdin="x\n")
+        manager.delete(arn)
+
+
+def endless_wait():
+    with Manager() as manager:
+        arn = manager.create("held")
+        before = pids("held")
+        millrace(*admin("held"), "broker", "maintenance", "start", 2)
+        operation = manager.kafka.reboot_broker(ClusterArn=arn, BrokerIds=["1"])["ClusterOperationArn"]
+        wait_for("the reason", lambda: "may not stop" in str(manager.cluster(arn)))
+
+        manager.kill()
+        path = DATA / "clusters/held/record.json"
+        record = json.loads(path.read_text())
+        record["operations"][-1]["steps"][0]["started_ms"] -= 600_000
+        path.write_text(json.dumps(record))
+        manager.start()
+
+        assert "may not stop" in manager.finish(operation, "UPDATE_FAILED")["ErrorInfo"]["ErrorString"]
+        assert manager.cluster(arn)["State"] == "ACTIVE" and pids("held") == before
         manager.delete(arn)
 
 

@@ -40,6 +40,11 @@ async fn plan(clusters: &Clusters, call: &Call, name: String, tags: Tags, spec: 
     ensure!(name.len() <= MAX_NAME_BYTES, "a cluster name has at most {MAX_NAME_BYTES} characters");
     let driver = rest::query(call, "dockerImage").map(|image| Driver::Docker { image });
     let driver = driver.unwrap_or_else(|| clusters.placement.driver.clone());
+    // Another image runs any code with the manager's files, as a connector does.
+    if driver != clusters.placement.driver {
+        rest::require(call, "kafkaconnect:CreateConnector", "*")?;
+    }
+
     let meta = Meta::new(&call.location, "kafka", "cluster", name, tags)?;
     clusters.plan(meta, driver, spec).await
 }

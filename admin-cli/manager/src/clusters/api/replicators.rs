@@ -58,6 +58,8 @@ pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateR
         phase: Phase::Creating,
         detail: None,
     };
+
+    let _exclusive = clusters.replicator_creation.lock().await;
     clusters.replicators.check_new(&name)?;
     check_clusters(clusters, &replicator)?;
 

@@ -78,6 +78,10 @@ impl Supervisor for Pods<'_> {
         results.into_iter().collect()
     }
 
+    fn has_other_keys(&self, _: &Cluster, _: &Node) -> Result<bool> {
+        Ok(false)
+    }
+
     fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus> {
         let timeout_ms = self.kubernetes.config.start_timeout_ms();
         let Some(pod) = self.pod(cluster, node)? else {
@@ -95,6 +99,7 @@ impl Supervisor for Pods<'_> {
         let digits: String = pod.uid.chars().filter(char::is_ascii_hexdigit).take(u64::BITS as usize / 4).collect();
         Ok(NodeStatus {
             incarnation: u64::from_str_radix(&digits, 16).ok(),
+            started_ms: None,
             is_current: pod.is_current,
             pid: None,
             http_address: pod.ip.map(|ip| SocketAddr::new(ip, node.http_port).to_string()),
