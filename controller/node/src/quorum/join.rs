@@ -41,7 +41,7 @@ fn report_emptied_voters<'a>(membership: &Membership, peers: impl Iterator<Item 
 
     if emptied > 0 && emptied * 2 >= voters.len() {
         tracing::warn!(
-            "{emptied} of {} voters run without their metadata; put their disks back, or stop this node and run `millrace storage recover-quorum`",
+            "{emptied} of {} voters run without their metadata; if they were restored from a backup, restore this node too; otherwise put their disks back, or stop this node and run `millrace storage recover-quorum`",
             voters.len()
         );
     }
@@ -191,7 +191,7 @@ impl QuorumJoiner {
                 self.me.dir
             ),
             None if should_log => tracing::info!(
-                "this controller is an observer; make it a voter with `millrace cluster add-controller {} --address {}:{}`, or set controller.quorum.auto.join.enable",
+                "this controller is an observer; make it a voter with `millrace cluster add-controller {} --address {}:{}`, or set controller.quorum.auto.join.enable; if it was removed for good, take controller out of process.roles",
                 self.me.controller,
                 self.me.host,
                 self.me.port
