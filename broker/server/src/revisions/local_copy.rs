@@ -115,8 +115,8 @@ impl LocalRevision {
         let own = at_start(self.for_start()).unwrap_or_default();
         let other = at_start(other).unwrap_or_default();
 
-        let mut keys = own.keys().chain(other.keys());
-        keys.all(|key| settings.agrees_with_revision(key, other.get(key).map(String::as_str)))
+        let mut changed = own.keys().chain(other.keys()).filter(|key| own.get(*key) != other.get(*key));
+        changed.all(|key| settings.agrees_with_revision(key, other.get(key).map(String::as_str)))
     }
 
     fn for_start(&self) -> Option<&StoredRevision> {

@@ -8,6 +8,7 @@
 //! one, and deletes local records only once the metadata has it.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use millrace_metadata::Image;
 use millrace_metadata::config::Retention;
@@ -235,7 +236,8 @@ impl Partition {
 
     /// Whether a transaction is open here although the bucket has its outcome, as after an unclean election.
     fn lacks_markers(&self, head: &RemoteHead) -> Result<bool, StoreError> {
-        if head.root.is_none() || self.has_marker_writer(head) {
+        let is_marked = self.marked_epoch.load(Ordering::Acquire) == self.leader_epoch();
+        if head.root.is_none() || is_marked || self.has_marker_writer(head) {
             return Ok(false);
         }
 

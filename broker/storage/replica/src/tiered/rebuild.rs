@@ -4,6 +4,7 @@
 //! an unclean election or a restore, and serves nothing meanwhile, so that the history in the bucket stays linear.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use millrace_log::{Origin, PartitionLog, RemoteState, Replacement};
@@ -199,19 +200,20 @@ impl ReplicaManager {
     /// still open in it. `markers` have their outcomes. False if the log must be replaced. Blocks on disk.
     pub fn lead_after_markers(&self, rebuild: &Rebuild, markers: &[Marker], now_ms: i64) -> Result<bool, FollowError> {
         let Rebuild { partition, leader_epoch, head, .. } = rebuild;
-        if rebuild.has_marker_writer() || !partition.continues(head)? {
+        if !partition.continues(head)? {
             return Ok(false);
         }
 
         let mut open = partition.log().producers()?;
         open.retain(|(_, producer)| (0..head.end).contains(&producer.txn_first_offset));
-        let outcomes = open.iter().map(|(id, producer)| {
+        let outcomes = open.iter().filter_map(|(id, producer)| {
             let marker = markers.iter().find(|marker| marker.producer_id == *id)?;
             Some(Marker { producer_epoch: producer.epoch, ..*marker })
         });
-        let Some(missing) = outcomes.collect::<Option<Vec<Marker>>>() else { return Ok(false) };
+        let missing: Vec<Marker> = outcomes.collect();
 
         rebuild.append_markers(&missing, now_ms)?;
+        partition.marked_epoch.store(*leader_epoch, Ordering::Release);
         tracing::warn!(topic = %partition.topic(), partition = partition.index(), count = missing.len(), "the leader lacked markers of uploaded transactions, and has written them again");
         self.end_rebuild(partition, *leader_epoch);
         Ok(true)
