@@ -7,7 +7,7 @@ use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::EARLIEST;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
-use millrace_tests::raw::sample_batch;
+use millrace_tests::raw::{Batch, ProducePart, sample_batch};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use super::fixture::{
@@ -46,6 +46,46 @@ fn deleted_records_and_topics_leave_the_bucket() -> Result<()> {
     check(&cluster, TOPIC, 0..10)?;
     assert_eq!(cluster.logged_errors(), [""; 0]);
     Ok(())
+}
+
+#[test]
+fn a_record_without_a_timestamp_expires_with_the_next_one() -> Result<()> {
+    let (_bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &[("retention.ms", "-1")])?;
+    for timestamp in [1_000, -1, 2_000, std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64] {
+        let batch = Batch::of_values([&b"v"[..]], timestamp).encode();
+        assert_eq!(
+            cluster.connect(1)?.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?.error,
+            0
+        );
+    }
+
+    // One block gets all four.
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.bytes=0"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    configure(&cluster, &["set", "topic", TOPIC, "retention.ms=3600000"])?;
+    cluster.wait("the retention", TIMEOUT, |cluster| {
+        Ok((cluster.query_offset(TOPIC, 0, EARLIEST)?.offset == 3).then_some(()))
+    })
+}
+
+#[test]
+fn a_copy_lag_does_not_keep_a_value_beyond_the_maximum_compaction_lag() -> Result<()> {
+    let (_bucket, mut cluster) = start(single_node())?;
+    let configs = [
+        ("remote.storage.enable", "true"),
+        ("cleanup.policy", "compact"),
+        ("max.compaction.lag.ms", "500"),
+        ("remote.copy.lag.ms", "3600000"),
+    ];
+    cluster.create_topic(TOPIC, 1, 1, &configs)?;
+
+    let producer = producer(&cluster)?;
+    for value in ["old", "new"] {
+        producer.send(BaseRecord::to(TOPIC).key("k").payload(value)).map_err(|(error, _)| error)?;
+    }
+    producer.flush(TIMEOUT)?;
+    cluster.wait("the compaction", TIMEOUT, |cluster| Ok((read_committed(cluster, TOPIC, 0)?.len() == 1).then_some(())))
 }
 
 #[test]
