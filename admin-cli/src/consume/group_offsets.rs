@@ -3,27 +3,28 @@
 use std::collections::BTreeSet;
 
 use millrace_client::consumer::GroupMember;
-use millrace_client::{Error, Offsets, TopicPartition};
+use millrace_client::position::{Position, Positions};
+use millrace_client::{Error, TopicPartition};
 
 #[derive(Default)]
 pub struct GroupOffsets {
     /// As this member last read or committed them.
-    committed: Offsets,
-    uncommitted: Offsets,
+    committed: Positions,
+    uncommitted: Positions,
 }
 
 impl GroupOffsets {
-    pub fn get(&self, partition: &TopicPartition) -> Option<i64> {
+    pub fn get(&self, partition: &TopicPartition) -> Option<Position> {
         self.uncommitted.get(partition).or(self.committed.get(partition)).copied()
     }
 
-    pub fn set(&mut self, partition: TopicPartition, offset: i64) {
-        self.uncommitted.insert(partition, offset);
+    pub fn set(&mut self, partition: TopicPartition, position: Position) {
+        self.uncommitted.insert(partition, position);
     }
 
     /// Returns false if a rebalance prevented it.
     pub async fn commit(&mut self, member: &mut GroupMember) -> Result<bool, Error> {
-        let is_committed = self.uncommitted.is_empty() || member.commit(&self.uncommitted).await?;
+        let is_committed = self.uncommitted.is_empty() || member.commit_positions(&self.uncommitted).await?;
         if is_committed {
             self.committed.append(&mut self.uncommitted);
         }
@@ -35,7 +36,7 @@ impl GroupOffsets {
     /// The other uncommitted offsets stay. A slow reader of the output can make every session expire before its commit.
     pub async fn refresh(&mut self, member: &GroupMember, assigned: &BTreeSet<TopicPartition>) -> Result<bool, Error> {
         let mut uncommitted = std::mem::take(&mut self.uncommitted);
-        let committed = member.committed().await?;
+        let committed = member.committed_positions().await?;
 
         let count = uncommitted.len();
         uncommitted.retain(|key, _| assigned.contains(key) && committed.get(key) == self.committed.get(key));

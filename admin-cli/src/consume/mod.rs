@@ -12,7 +12,8 @@ use std::time::Duration;
 use clap::Args;
 use futures::StreamExt;
 use millrace_client::admin::offsets::LATEST;
-use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
+use millrace_client::consumer::{FetchRange, GroupMember, PartitionReader, PartitionRecords};
+use millrace_client::position::{self, Positions};
 use millrace_client::{Client, Event, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::messages::MetadataResponse;
 use tokio::sync::watch;
@@ -32,6 +33,8 @@ use topic_changes::added_partitions;
 
 /// The heartbeat and commit interval.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+type Epochs = BTreeMap<TopicPartition, Option<i32>>;
 
 /// Print records from topics.
 ///
@@ -139,6 +142,41 @@ impl Consume {
         }
     }
 
+    /// Replaces `starts` with the committed offsets where those exist. Returns their leader epochs.
+    fn resume(
+        &self,
+        client: &Client,
+        starts: &mut Offsets,
+        bounds: &Bounds,
+        committed: impl Fn(&TopicPartition) -> Option<position::Position>,
+    ) -> Epochs {
+        let mut epochs = Epochs::new();
+
+        for (partition, start) in starts {
+            let Some(position) = committed(partition).filter(|position| position.offset >= 0) else { continue };
+            let (begin, end) = bounds.0[partition];
+
+            // A following reader learns from its fetch that an offset is beyond the end.
+            if position.offset <= end || self.follow {
+                *start = position.offset;
+                epochs.insert(partition.clone(), position.epoch);
+            } else {
+                let reset = Event::OffsetReset { partition: partition.clone(), from: position.offset, to: begin };
+                (client.config().on_event)(reset);
+                *start = begin;
+            }
+        }
+        epochs
+    }
+
+    fn reader(&self, client: &Client, ranges: Vec<FetchRange>, epochs: Epochs) -> PartitionReader {
+        let mut reader = PartitionReader::new(client, ranges, self.view());
+        for (partition, epoch) in epochs {
+            reader.set_epoch(&partition, epoch);
+        }
+        reader
+    }
+
     async fn read(&self, client: &Client, printer: &mut Printer) -> Result<(), Error> {
         let metadata = client.topics(&self.topics).await?;
         for wanted in &self.partitions {
@@ -156,13 +194,14 @@ impl Consume {
             Some(count) => bounds.last(count),
             None => self.starts(client, &metadata, &bounds).await?,
         };
-        if let Some(group) = &self.group {
-            let coordinator = client.coordinator(group).await?;
-            resume_from_committed(&mut from, &client.committed_offsets(&coordinator, group).await?);
-        }
+        let committed = match &self.group {
+            Some(group) => client.committed_positions(&client.coordinator(group).await?, group).await?,
+            None => Positions::new(),
+        };
+        let epochs = self.resume(client, &mut from, &bounds, |partition| committed.get(partition).copied());
 
         let ends = self.ends(client, &metadata, &bounds).await?;
-        let mut reader = PartitionReader::new(client, between(&from, &ends), self.view());
+        let mut reader = self.reader(client, between(&from, &ends), epochs);
         let all = ends.iter().map(|(key, end)| end - from.get(key).unwrap_or(end)).sum::<i64>();
         let bar = || Progress::items(u64::try_from(all).unwrap_or(0), "offsets");
         let mut progress = (!self.follow && is_redirected_to_file()).then(bar);
@@ -250,13 +289,6 @@ fn seconds(text: &str) -> Result<Duration, String> {
     seconds.ok_or_else(|| format!("{text} is not a number of seconds"))
 }
 
-/// Starts from the group's committed offsets where they exist.
-fn resume_from_committed(from: &mut Offsets, committed: &Offsets) {
-    for (key, offset) in from.iter_mut() {
-        *offset = committed.get(key).copied().unwrap_or(*offset);
-    }
-}
-
 /// Consumes as a group member.
 struct GroupConsumer {
     subcommand: Consume,
@@ -326,29 +358,20 @@ impl GroupConsumer {
         metadata: &MetadataResponse,
         bounds: &Bounds,
         offsets: &mut GroupOffsets,
-    ) -> Result<Offsets, Error> {
+    ) -> Result<(Offsets, Epochs), Error> {
         let mut starts = self.subcommand.starts(client, metadata, bounds).await?;
 
-        for (partition, start) in &mut starts {
-            let (begin, end) = bounds.0[partition];
-            match offsets.get(partition) {
-                // A following reader learns from its fetch that an offset is beyond the end.
-                Some(offset) if offset <= end || self.subcommand.follow => *start = offset,
-                Some(from) => {
-                    (client.config().on_event)(Event::OffsetReset { partition: partition.clone(), from, to: begin });
-                    *start = begin;
-                }
-                None if self.subcommand.from == Position::Begin => {}
-                // After a rebalance, the end or an age would be a later offset.
-                None => {
-                    if partition.1 >= self.initial_partitions[&partition.0] {
-                        *start = begin;
-                    }
-                    offsets.set(partition.clone(), *start);
-                }
+        // After a rebalance, the end or an age would be a later offset.
+        for (partition, start) in starts.iter().filter(|_| self.subcommand.from != Position::Begin) {
+            if offsets.get(partition).is_none() {
+                let is_added = partition.1 >= self.initial_partitions[&partition.0];
+                let offset = if is_added { bounds.0[partition].0 } else { *start };
+                offsets.set(partition.clone(), position::Position { offset, epoch: None });
             }
         }
-        Ok(starts)
+
+        let epochs = self.subcommand.resume(client, &mut starts, bounds, |partition| offsets.get(partition));
+        Ok((starts, epochs))
     }
 
     /// Prints the assigned partitions until consuming stops.
@@ -363,10 +386,10 @@ impl GroupConsumer {
         let metadata = client.topics(&self.subcommand.topics).await?;
         let mine = |topic: &str, partition| partitions.contains(&(topic.to_owned(), partition));
         let bounds = Bounds::of(client, &metadata, mine).await?;
-        let from = self.positions(client, &metadata, &bounds, offsets).await?;
+        let (from, epochs) = self.positions(client, &metadata, &bounds, offsets).await?;
 
         let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
-        let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());
+        let mut reader = self.subcommand.reader(client, between(&from, &ends), epochs);
         let mut beat = tokio::time::interval(HEARTBEAT_INTERVAL);
         let mut idle = IdleTimer::new(self.subcommand.idle, &reader);
         let mut unread = pin!(unread());
@@ -397,7 +420,8 @@ impl GroupConsumer {
                         let decoded = self.printer.decode(&mut portion, &mut portions).await;
                         let end = self.printer.print(&portion)?;
                         idle.record(&portion);
-                        offsets.set(portion.partition, end.unwrap_or(portion.next_offset));
+                        let position = reader.position(&portion.partition, end.unwrap_or(portion.next_offset));
+                        offsets.set(portion.partition, position);
                         if end.is_some() {
                             return Ok(StopReason::Done);
                         }

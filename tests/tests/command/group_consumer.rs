@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use kafka_protocol::messages::{GroupId, LeaveGroupRequest};
-use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::proc::{signal, wait_for};
 use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
@@ -263,5 +263,66 @@ fn consume_continues_after_its_broker_hangs_or_restarts() -> anyhow::Result<()> 
     cluster.wait_formed(TIMEOUT)?;
     shell(home.path(), &address, "echo three | millrace produce t");
     assert_eq!((consumer.wait()?.code(), read().as_str()), (Some(0), "one\ntwo\ntwo\nthree\n"));
+    Ok(())
+}
+
+#[test]
+fn a_topic_that_is_named_twice_is_read_once() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t; seq 2 | millrace produce t");
+    assert_eq!(run("millrace consume t t --group g"), "1\n2\n");
+    broker.stop().map(|_| ())
+}
+
+#[test]
+fn readers_return_to_where_an_unclean_election_has_changed_the_log() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "1"))?;
+    let configs = vec![("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
+    cluster.create(&NewTopic { name: "t", partitions: -1, replicas: -1, assignment: vec![vec![1, 2]], configs })?;
+    let home = tempfile::tempdir()?;
+    let address = cluster.addr(3).to_string();
+    let run = |line: &str| shell(home.path(), &address, line);
+
+    run("seq 1 2 | millrace produce t; millrace consume t --group g");
+    cluster.stop(2)?;
+    run("seq 3 4 | millrace produce t");
+    assert_eq!(run("millrace consume t --group g"), "3\n4\n");
+
+    let mut follower = command(home.path(), &address, "exec millrace consume t -F -n 7 --timeout 60")
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.by_ref().take(4).eq(["1", "2", "3", "4"]));
+    signal(follower.id(), Signal::STOP)?;
+
+    cluster.kill9(1)?;
+    cluster.start_node(2)?;
+    cluster.wait("the election", TIMEOUT, |cluster| Ok(cluster.leader("t", 0).ok().filter(|leader| *leader == 2)))?;
+    run("seq 11 13 | millrace produce t");
+    signal(follower.id(), Signal::CONT)?;
+
+    assert_eq!(lines.next().as_deref(), Some("11"));
+    assert!(follower.wait()?.success());
+    assert_eq!(run("millrace consume t --group g --dry-run 2>/dev/null"), "11\n12\n13\n");
+    assert_eq!(run("millrace consume t --group g 2>/dev/null"), "11\n12\n13\n");
+    Ok(())
+}
+
+#[test]
+fn the_idle_timeout_does_not_hide_a_partition_without_a_leader() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 1))?;
+    let home = tempfile::tempdir()?;
+    let address = cluster.addr(1).to_string();
+    shell(home.path(), &address, "millrace topic create t; seq -f %01000g 8000 | millrace produce t");
+
+    let line = "exec millrace consume t --follow --idle 0.2 --timeout 2";
+    let mut reader = command(home.path(), &address, line).stdout(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(reader.stdout.take().unwrap()).lines();
+    lines.next();
+    cluster.kill9(1)?;
+
+    assert!(lines.count() < 7999);
+    assert!(!reader.wait()?.success());
     Ok(())
 }

@@ -82,7 +82,7 @@ impl Security {
 pub enum Event {
     /// A batch has been failing for 5 s. Raised once per batch.
     ProduceDelayed { cause: Error, delivery_timeout: Duration },
-    /// The fetch offset `from` was out of range, so the reader continues at the log start offset `to`.
+    /// The fetch offset `from` was out of range or truncated. The reader continues at `to`.
     OffsetReset { partition: TopicPartition, from: i64, to: i64 },
 }
 

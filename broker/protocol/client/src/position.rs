@@ -1,6 +1,8 @@
 //! Offsets with their leader epochs (KIP-320). After an unclean election or a restore, an offset alone can name another
 //! record.
 
+use std::collections::BTreeMap;
+
 /// Where a reader continues.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Position {
@@ -8,6 +10,9 @@ pub struct Position {
     /// Of a leader whose log had all records below `offset`. Without it, a truncation can go unnoticed.
     pub epoch: Option<i32>,
 }
+
+/// By topic and partition.
+pub type Positions = BTreeMap<(String, i32), Position>;
 
 /// The leader epochs in which the batches of a read were appended.
 #[derive(Debug, Clone, Default)]

@@ -14,6 +14,7 @@ use millrace_wire::messages::{
 use crate::client::Client;
 use crate::error::{Error, check};
 use crate::metadata::Broker;
+use crate::position::Positions;
 use crate::protocol::{CONSUMER_PROTOCOL, Offsets, decode_assignment, group_id};
 
 /// The state by which older DescribeGroups versions report a group that does not exist.
@@ -154,6 +155,12 @@ impl Client {
     /// All of a group's committed offsets.
     pub async fn committed_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
         let fetch = |at| async move { self.broker(&at).connection().await?.fetch_offsets(group).await };
+        self.at_coordinator(coordinator, group, fetch).await
+    }
+
+    /// As [`Client::committed_offsets`], with leader epochs.
+    pub async fn committed_positions(&self, coordinator: &Broker, group: &str) -> Result<Positions, Error> {
+        let fetch = |at| async move { self.broker(&at).connection().await?.fetch_positions(group).await };
         self.at_coordinator(coordinator, group, fetch).await
     }
 }

@@ -33,6 +33,8 @@ pub(super) async fn assign(
     for topic in &client.metadata(Some(&names)).await?.topics {
         let mut members = subscribers.remove(name_of(topic)).unwrap_or_default();
         members.sort();
+        // A subscription may name a topic twice.
+        members.dedup();
         let mut partitions: Vec<i32> = topic.partitions.iter().map(|partition| partition.partition_index).collect();
         partitions.sort_unstable();
         for (member, range) in members.iter().zip(ranges(&partitions, members.len())) {

@@ -17,6 +17,7 @@ use super::assignor;
 use crate::broker::BrokerClient;
 use crate::client::Client;
 use crate::error::{Error, check};
+use crate::position::{Position, Positions};
 use crate::protocol::{
     CONSUMER_PROTOCOL, LAST_OFFSET_VERSION_WITH_TOPIC_NAMES, Offsets, TopicPartition, decode_assignment,
     encode_consumer_message, group_id, str_bytes, topic_name,
@@ -146,10 +147,16 @@ impl GroupMember {
 
     /// The group's committed offsets.
     pub async fn committed(&self) -> Result<Offsets, Error> {
+        let positions = self.committed_positions().await?;
+        Ok(positions.into_iter().map(|(partition, position)| (partition, position.offset)).collect())
+    }
+
+    /// As [`GroupMember::committed`], with leader epochs.
+    pub async fn committed_positions(&self) -> Result<Positions, Error> {
         let coordinator = self.client.coordinator(&self.group).await?;
-        let mut offsets = self.client.committed_offsets(&coordinator, &self.group).await?;
-        offsets.retain(|_, offset| *offset >= 0);
-        Ok(offsets)
+        let mut positions = self.client.committed_positions(&coordinator, &self.group).await?;
+        positions.retain(|_, position| position.offset >= 0);
+        Ok(positions)
     }
 
     /// Returns false if the member must rejoin.
@@ -166,9 +173,15 @@ impl GroupMember {
 
     /// Commits the next offsets to read, following a coordinator change. Returns false if a rebalance prevented it.
     pub async fn commit(&mut self, offsets: &Offsets) -> Result<bool, Error> {
+        let positions = offsets.iter().map(|(key, offset)| (key.clone(), Position { offset: *offset, epoch: None }));
+        self.commit_positions(&positions.collect()).await
+    }
+
+    /// As [`GroupMember::commit`], with leader epochs.
+    pub async fn commit_positions(&mut self, positions: &Positions) -> Result<bool, Error> {
         let start = Instant::now();
         loop {
-            match self.try_commit(offsets).await {
+            match self.try_commit(positions).await {
                 Ok(()) => return Ok(true),
                 Err(error) if is_rebalance(&error) => return Ok(false),
                 Err(error) => self.prepare_retry(error, start).await?,
@@ -176,11 +189,13 @@ impl GroupMember {
         }
     }
 
-    async fn try_commit(&self, offsets: &Offsets) -> Result<(), Error> {
+    async fn try_commit(&self, positions: &Positions) -> Result<(), Error> {
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
-        for ((topic, partition), offset) in offsets {
-            let partition =
-                OffsetCommitRequestPartition::default().with_partition_index(*partition).with_committed_offset(*offset);
+        for ((topic, partition), position) in positions {
+            let partition = OffsetCommitRequestPartition::default()
+                .with_partition_index(*partition)
+                .with_committed_offset(position.offset)
+                .with_committed_leader_epoch(position.epoch.unwrap_or(-1));
             match topics.last_mut().filter(|last| last.name.as_str() == topic) {
                 Some(last) => last.partitions.push(partition),
                 None => topics.push(

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::messages::fetch_response::PartitionData;
+use millrace_wire::messages::fetch_response::{EpochEndOffset, PartitionData};
 use millrace_wire::messages::{BrokerId, FetchRequest, FetchResponse};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -17,6 +17,7 @@ use crate::broker::BrokerClient;
 use crate::client::Client;
 use crate::config::Event;
 use crate::error::{Error, check};
+use crate::position::{self, BatchEpochs};
 use crate::protocol::{
     IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, Offsets, TopicPartition, is_retriable, topic_name,
 };
@@ -25,6 +26,8 @@ const FETCH_MAX_WAIT_MS: i32 = 500;
 /// Limits of a response and of one partition in it. A single batch may exceed them.
 const FETCH_MAX_BYTES: i32 = 16 * 1024 * 1024;
 const PARTITION_MAX_BYTES: i32 = 1024 * 1024;
+/// From this version of Fetch on, a leader says where its log differs from what the client has read (KIP-595).
+const FIRST_VERSION_WITH_EPOCHS: i16 = 12;
 /// Minimum time between metadata refreshes, because a broker may still report the previous leader.
 const REFRESH_BACKOFF: Duration = Duration::from_millis(200);
 
@@ -52,6 +55,8 @@ pub struct PartitionRecords {
 #[derive(Default)]
 struct Position {
     offset: i64,
+    /// See [`position::Position::epoch`].
+    epoch: Option<i32>,
     to: Option<i64>,
     /// `None` until the next metadata refresh.
     leader: Option<i32>,
@@ -80,6 +85,8 @@ pub struct PartitionReader {
     isolation: IsolationLevel,
     /// The unfinished partitions.
     positions: BTreeMap<TopicPartition, Position>,
+    /// Those of each partition's last response with records.
+    epochs: BTreeMap<TopicPartition, BatchEpochs>,
     paused: BTreeSet<TopicPartition>,
     /// Dedicated connections, because a leader holds a Fetch until records arrive.
     leaders: BTreeMap<i32, BrokerClient>,
@@ -97,6 +104,7 @@ impl PartitionReader {
             client: client.clone(),
             isolation,
             positions: BTreeMap::new(),
+            epochs: BTreeMap::new(),
             paused: BTreeSet::new(),
             leaders: BTreeMap::new(),
             busy_leaders: BTreeSet::new(),
@@ -121,6 +129,19 @@ impl PartitionReader {
         self.update_backlog();
     }
 
+    /// Sets the leader epoch that was committed with the start of a range, so that a truncation since then is found.
+    pub fn set_epoch(&mut self, partition: &TopicPartition, epoch: Option<i32>) {
+        if let Some(position) = self.positions.get_mut(partition) {
+            position.epoch = epoch;
+        }
+    }
+
+    /// What to commit for an offset of the last [`PartitionReader::poll`].
+    pub fn position(&self, partition: &TopicPartition, offset: i64) -> position::Position {
+        let epoch = self.epochs.get(partition).and_then(|epochs| epochs.position(offset).epoch);
+        position::Position { offset, epoch: epoch.filter(|epoch| *epoch >= 0) }
+    }
+
     /// Whether the partition has not reached the end of its range.
     pub fn has_more(&self, partition: &TopicPartition) -> bool {
         self.positions.contains_key(partition)
@@ -131,7 +152,7 @@ impl PartitionReader {
         &self.blocked
     }
 
-    /// Whether an available partition may have unread records. It changes during [`PartitionReader::poll`].
+    /// Whether a partition may have unread records. It changes during [`PartitionReader::poll`].
     pub fn has_backlog(&self) -> watch::Receiver<bool> {
         self.has_backlog.subscribe()
     }
@@ -170,7 +191,7 @@ impl PartitionReader {
     }
 
     fn update_backlog(&self) {
-        self.has_backlog.send_replace(self.positions.values().any(Position::has_backlog));
+        self.has_backlog.send_replace(self.positions.values().any(|position| !position.is_at_end));
     }
 
     fn remove_finished(&mut self) {
@@ -245,6 +266,7 @@ impl PartitionReader {
             if let Some(position) = self.positions.get_mut(&partition) {
                 (self.client.config().on_event)(Event::OffsetReset { partition, from: position.offset, to: start });
                 position.offset = start;
+                position.epoch = None;
                 position.out_of_range = false;
             }
         }
@@ -255,23 +277,25 @@ impl PartitionReader {
 
     /// Sends a request to each leader that has none in flight.
     fn send_fetches(&mut self) {
-        let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, i64)>> = BTreeMap::new();
+        let mut by_leader: BTreeMap<i32, Vec<(TopicPartition, position::Position)>> = BTreeMap::new();
         let mut fetchable: Vec<_> =
             self.positions.iter().filter(|(key, at)| !at.out_of_range && !self.paused.contains(*key)).collect();
         fetchable.sort_by_key(|(_, position)| position.served);
         for (key, position) in fetchable {
             if let Some(leader) = position.leader.filter(|leader| !self.busy_leaders.contains(leader)) {
-                by_leader.entry(leader).or_default().push((key.clone(), position.offset));
+                let from = position::Position { offset: position.offset, epoch: position.epoch };
+                by_leader.entry(leader).or_default().push((key.clone(), from));
             }
         }
 
-        for (leader, offsets) in by_leader {
+        for (leader, positions) in by_leader {
             let Some(broker) = self.leaders.get(&leader).cloned() else { continue };
-            let request = fetch_request(&offsets, self.isolation);
+            let isolation = self.isolation;
             self.busy_leaders.insert(leader);
             self.in_flight.spawn(async move {
-                let result = broker.send_up_to(LAST_VERSION_WITH_TOPIC_NAMES, &request).await;
-                CompletedFetch { leader, requested: offsets.into_iter().collect(), result }
+                let result = fetch(&broker, &positions, isolation).await;
+                let requested = positions.into_iter().map(|(partition, from)| (partition, from.offset)).collect();
+                CompletedFetch { leader, requested, result }
             });
         }
     }
@@ -299,10 +323,21 @@ impl PartitionReader {
                 let offset = fetch.requested.get(&key).copied();
                 // A position that has moved since the request makes the response stale.
                 let position = self.positions.get_mut(&key).filter(|position| Some(position.offset) == offset);
-                if let Some(position) = position
-                    && let Some(records) = position.advance(key, data, self.isolation)?
-                {
+                let Some(position) = position else { continue };
+
+                if data.error_code == 0 && data.diverging_epoch.end_offset >= 0 {
+                    let from = position.offset;
+                    let to = position.rewind(&data.diverging_epoch);
+                    if to < from {
+                        (self.client.config().on_event)(Event::OffsetReset { partition: key, from, to });
+                    }
+                    continue;
+                }
+
+                let mut epochs = BatchEpochs::default();
+                if let Some(records) = position.advance(key, data, self.isolation, &mut epochs)? {
                     position.served = self.responses;
+                    self.epochs.insert(records.partition.clone(), epochs);
                     fetched.push(records);
                 }
             }
@@ -314,9 +349,13 @@ impl PartitionReader {
 }
 
 impl Position {
-    fn has_backlog(&self) -> bool {
-        let is_storage_error = |error: &Error| error.code() == Some(ErrorCode::KafkaStorageError);
-        !self.is_at_end && self.failure.as_ref().is_none_or(|(_, error)| is_storage_error(error))
+    /// Returns to where the leader's log begins to differ, as after an unclean election or a restore.
+    fn rewind(&mut self, diverging: &EpochEndOffset) -> i64 {
+        // An epoch that is not lower would get the same response again.
+        self.epoch = Some(diverging.epoch).filter(|epoch| *epoch >= 0 && Some(*epoch) < self.epoch);
+        self.offset = self.offset.min(diverging.end_offset);
+        self.is_at_end = false;
+        self.offset
     }
 
     /// Records a failure, and forces a metadata refresh.
@@ -331,6 +370,7 @@ impl Position {
         partition: TopicPartition,
         data: PartitionData,
         isolation: IsolationLevel,
+        epochs: &mut BatchEpochs,
     ) -> Result<Option<PartitionRecords>, Error> {
         if data.error_code != 0
             && let Err(error) = check(&format!("partition {}-{}", partition.0, partition.1), data.error_code, None)
@@ -370,13 +410,19 @@ impl Position {
             let end = view.last_offset() + 1;
             has_gaps |= end - i64::from(view.count()) > next_offset;
             next_offset = next_offset.max(end);
+            epochs.push(view.base_offset(), view.leader_epoch());
             !aborted.skip_if_aborted(view)
         })?;
+
+        if next_offset > from {
+            self.epoch = epochs.position(next_offset).epoch.filter(|epoch| *epoch >= 0);
+        }
 
         self.offset = next_offset;
         self.is_at_end = next_offset >= if read_committed { data.last_stable_offset } else { data.high_watermark };
         // While a bucket keeps failing, errors alternate with the empty responses of each new attempt to read it.
-        if self.is_at_end || next_offset > from || !self.has_backlog() {
+        let code = self.failure.as_ref().and_then(|(_, error)| error.code());
+        if self.is_at_end || next_offset > from || code != Some(ErrorCode::KafkaStorageError) {
             self.failure = None;
         }
 
@@ -388,12 +434,28 @@ impl Position {
     }
 }
 
-fn fetch_request(offsets: &[(TopicPartition, i64)], isolation: IsolationLevel) -> FetchRequest {
+async fn fetch(
+    broker: &BrokerClient,
+    positions: &[(TopicPartition, position::Position)],
+    isolation: IsolationLevel,
+) -> Result<FetchResponse, Error> {
+    let connection = broker.connection().await?;
+    let version = connection.version::<FetchRequest>()?.min(LAST_VERSION_WITH_TOPIC_NAMES);
+    connection.send_version(version, &fetch_request(positions, isolation, version)).await
+}
+
+fn fetch_request(
+    positions: &[(TopicPartition, position::Position)],
+    isolation: IsolationLevel,
+    version: i16,
+) -> FetchRequest {
     let mut topics: Vec<FetchTopic> = Vec::new();
-    for ((topic, partition), offset) in offsets {
+    for ((topic, partition), from) in positions {
+        let epoch = from.epoch.filter(|_| version >= FIRST_VERSION_WITH_EPOCHS);
         let partition = FetchPartition::default()
             .with_partition(*partition)
-            .with_fetch_offset(*offset)
+            .with_fetch_offset(from.offset)
+            .with_last_fetched_epoch(epoch.unwrap_or(-1))
             .with_partition_max_bytes(PARTITION_MAX_BYTES);
         match topics.iter_mut().find(|entry| entry.topic.as_str() == topic) {
             Some(entry) => entry.partitions.push(partition),
