@@ -330,6 +330,30 @@ def test_an_integer_that_fits_the_schema_of_another_topic_is_ambiguous():
     assert decoded("sharing", number, [payload]) == ['{"n":8192}']
 
 
+def test_integer_keys_leave_the_lookups_of_values():
+    numbers = [topic("daily", record("Day", field("n"))), register("daily-value", record("Day", field("m", default=0)))]
+    values = [b"\0" + numbers[day // 25].to_bytes(4, "big") + b"\x80\x80\x01" for day in range(50)]
+    keys = [(1_700_000_000_000 + day * 86_400_000).to_bytes(8, "big") for day in range(50)]
+    assert not any(produce("daily", [{"key": key, "value": value} for key, value in zip(keys, values, strict=True)]))
+
+    assert run("consume", "daily", "--decode").stdout.splitlines() == ['{"n":8192}'] * 25 + ['{"m":8192}'] * 25
+
+
+def test_a_map_entry_has_the_bytes_of_the_library():
+    _, kind = message_topic("entries", "map<string, int32> a = 1; map<int32, string> b = 2;")
+    expected = [b"\0" + kind(**fields).SerializeToString() for fields in ({"a": {"x": 0}}, {"b": {0: ""}})]
+    assert encoded("entries", ['{"a":{"x":0}}', '{"b":{"0":""}}']) == expected
+
+
+def test_a_schema_that_requires_encryption_is_refused():
+    create_topic("people")
+    rules = {"domainRules": [{"name": "hide", "type": "ENCRYPT", "tags": ["PII"]}]}
+    ok("POST", "/subjects/people-value/versions", {"schema": json.dumps(record("P", field("n"))), "ruleSet": rules})
+
+    done = run("produce", "people", "--value-format", "schema", stdin='{"n":1}')
+    assert done.returncode == 1 and "ENCRYPT" in done.stderr, done
+
+
 def test_reals_and_raw_fields_return_to_the_same_bytes():
     fields = "repeated float f = 1; repeated double d = 2; google.protobuf.DoubleValue w = 3; double one = 4;"
     number, kind = message_topic(

@@ -137,7 +137,8 @@ struct Cache {
     schemas: [HashMap<String, Lookups>; 2],
     ids: usize,
     bytes: usize,
-    guesses: usize,
+    /// By topic and part, so that integer keys do not use up the lookups of values.
+    guesses: HashMap<String, [usize; 2]>,
 }
 
 struct Fetched {
@@ -209,7 +210,7 @@ impl Decoder {
     ) -> Result<(), LookupError> {
         if self.cached(field, id).is_some()
             || millrace_metadata::names::is_internal(field.topic)
-            || (is_guess && self.cache.lock().guesses >= MAX_GUESSES)
+            || (is_guess && self.guesses(field) >= MAX_GUESSES)
         {
             return Ok(());
         }
@@ -228,13 +229,19 @@ impl Decoder {
 
         let mut cache = self.cache.lock();
         if cache.ids >= MAX_CACHED_IDS || cache.bytes >= MAX_CACHED_BYTES {
-            *cache = Cache { guesses: cache.guesses, ..Cache::default() };
+            *cache = Cache { guesses: std::mem::take(&mut cache.guesses), ..Cache::default() };
         }
         cache.ids += 1;
         cache.bytes += bytes;
-        cache.guesses += usize::from(is_guess && schema.is_err());
+        if is_guess && schema.is_err() {
+            cache.guesses.entry(field.topic.to_owned()).or_default()[field.part as usize] += 1;
+        }
         cache.schemas[field.part as usize].entry(field.topic.to_owned()).or_default().insert(id, schema);
         Ok(())
+    }
+
+    fn guesses(&self, field: Field<'_>) -> usize {
+        self.cache.lock().guesses.get(field.topic).map_or(0, |counts| counts[field.part as usize])
     }
 
     /// Whether the registry has been asked for all that the field needs.

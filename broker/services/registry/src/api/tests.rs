@@ -97,7 +97,7 @@ pub fn fixed(size: u32) -> Value {
 }
 
 #[test]
-fn import_mode_erases_nothing_in_a_context_that_overrides_it() {
+fn import_mode_erases_nothing_where_another_mode_stays_in_force() {
     let mut registry = InMemory::default();
     registry.register("a", &fixed(1));
     registry.send(Method::DELETE, "/subjects/a", &Value::Null).unwrap();
@@ -106,7 +106,13 @@ fn import_mode_erases_nothing_in_a_context_that_overrides_it() {
     registry.send(Method::PUT, "/mode/a", &json!({"mode": "IMPORT"})).unwrap();
     assert_eq!(registry.holder_for("a"), Ok(json!("a")));
 
-    registry.send(Method::PUT, "/mode", &json!({"mode": "IMPORT"})).unwrap();
+    for (own, outer) in [("READONLY", "IMPORT"), ("READWRITE", "READWRITE"), ("READWRITE", "IMPORT")] {
+        registry.send(Method::PUT, "/mode/a", &json!({"mode": own})).unwrap();
+        registry.send(Method::PUT, "/mode", &json!({"mode": outer})).unwrap();
+        assert_eq!(registry.holder_for("a"), Ok(json!("a")), "{own} {outer}");
+    }
+
+    registry.send(Method::PUT, "/mode/a", &json!({"mode": "IMPORT"})).unwrap();
     assert!(registry.holder_for("a").is_err());
 }
 

@@ -14,8 +14,13 @@ impl Client {
     /// the subject of their topic, which is `own_subject`.
     ///
     /// # Errors
-    /// Consumers would find another schema or none, or the lookup fails.
+    /// The schema requires encryption, consumers would find another schema or none, or the lookup fails.
     pub async fn check_context(&self, schema: &SchemaResponse, own_subject: &str) -> Result<(), Error> {
+        if schema.rule_set.as_ref().is_some_and(|rules| rules.encrypts()) {
+            let what = "the schema has an ENCRYPT rule, and its fields would be stored in clear text";
+            return Err(Error::failed(what, "Produce with a serializer that runs the schema's rules."));
+        }
+
         let (Some(id), Some(subject)) = (schema.id, &schema.subject) else { return Ok(()) };
         let context = context_of(subject);
 

@@ -1,9 +1,11 @@
 //! Changes the config and the mode of a subject or a context.
 
+use std::collections::BTreeSet;
+
 use super::erase::{erase, require_unreferenced};
 use crate::error::{Code, RegistryError, Result};
 use crate::messages::ConfigUpdate;
-use crate::model::subject::{self, is_context, is_in_scope};
+use crate::model::subject::{self, ALL_CONTEXTS, is_context, is_in_scope};
 use crate::model::{Config, Level, Mode};
 use crate::state::{Entry, Key, State, Version};
 
@@ -59,7 +61,7 @@ pub fn delete_config(state: &State, scope: &str) -> Result<Vec<Entry>> {
 }
 
 /// Unless it is forced, [`Mode::Import`] needs a scope without live versions, and erases the soft-deleted ones
-/// unless an outer scope keeps it read-only.
+/// of the subjects that get this mode.
 ///
 /// # Errors
 /// The scope has a live version, or one that another scope references.
@@ -68,20 +70,30 @@ pub fn set_mode(state: &State, scope: &str, mode: Mode, is_forced: bool) -> Resu
     let mut entries = Vec::new();
 
     if mode == Mode::Import && state.mode(scope) != Mode::Import && !is_forced {
-        let versions: Vec<_> = state.versions_in(scope).collect();
+        let mut versions: Vec<_> = state.versions_in(scope).collect();
         if versions.iter().any(|version| version.is_live()) {
             let why = format!("{} has schemas; to import beside them, set force=true.", describe(scope));
             return Err(RegistryError::not_permitted(why));
         }
 
-        if !state.is_overridden(scope) {
-            require_unreferenced(state, &versions, |referrer: &Version| !is_in_scope(&referrer.subject, scope))?;
-            entries = erase(state, &versions);
-        }
+        versions.retain(|version| follows_mode(state, &version.subject, scope));
+        let erased: BTreeSet<&str> = versions.iter().map(|version| &*version.subject).collect();
+        require_unreferenced(state, &versions, |referrer: &Version| !erased.contains(&*referrer.subject))?;
+        entries = erase(state, &versions);
     }
 
     entries.extend((state.own_mode(scope) != Some(mode)).then(|| Entry::Mode { scope: scope.to_owned(), mode }));
     Ok(entries)
+}
+
+/// Whether the mode of `scope` is in force for this subject of it.
+fn follows_mode(state: &State, subject: &str, scope: &str) -> bool {
+    let scopes = [subject, &subject::qualify(subject::context_of(subject), ""), ALL_CONTEXTS].map(str::to_owned);
+    let others = |outer: &&String| *outer != scope;
+    let mut nearer = scopes.iter().take_while(others);
+    let mut outer = scopes[1..].iter().filter(others);
+
+    nearer.all(|it| state.own_mode(it).is_none()) && outer.all(|it| state.own_mode(it) != Some(Mode::ReadonlyOverride))
 }
 
 /// A recursive deletion includes the subjects of a context.

@@ -112,6 +112,12 @@ impl RuleSet {
         [&self.migration_rules, &self.domain_rules, &self.encoding_rules]
     }
 
+    /// Whether serializers must encrypt fields or whole records.
+    pub(crate) fn encrypts(&self) -> bool {
+        let mut rules = self.domain_rules.iter().chain(&self.encoding_rules);
+        rules.any(|rule| !rule.disabled && rule.executor.starts_with("ENCRYPT") && rule.mode != "READ")
+    }
+
     pub(crate) fn has_type(&self, executor: &str) -> bool {
         self.lists().into_iter().flatten().any(|rule| rule.executor == executor)
     }

@@ -187,11 +187,6 @@ impl State {
         overriding.or(self.own_mode(scope)).or(outer[0]).or(outer[1]).unwrap_or_default()
     }
 
-    /// Whether the scope is read-only whatever its own mode.
-    pub(crate) fn is_overridden(&self, scope: &str) -> bool {
-        outer_scopes(scope).iter().any(|outer| outer != scope && self.own_mode(outer) == Some(Mode::ReadonlyOverride))
-    }
-
     /// The subject that a request for `subject` goes to.
     pub fn resolve_alias(&self, subject: String) -> String {
         match self.own_config(&subject).and_then(|config| config.alias.as_deref()) {

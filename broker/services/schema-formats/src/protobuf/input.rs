@@ -250,8 +250,9 @@ impl Slot {
     }
 
     fn map(&self, entry: &MessageDescriptor, members: &Members, out: &mut Vec<u8>) -> Result<(), DataError> {
-        let keys = Slot::of(&entry.map_entry_key_field());
-        let values = Slot::of(&entry.map_entry_value_field());
+        // Protobuf's own libraries write both, and a record's key must have their bytes.
+        let keys = Slot { omits_default: false, ..Slot::of(&entry.map_entry_key_field()) };
+        let values = Slot { omits_default: false, ..Slot::of(&entry.map_entry_value_field()) };
         let mut sorted = BTreeMap::new();
 
         for (name, value) in members {
