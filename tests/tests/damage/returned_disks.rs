@@ -208,6 +208,47 @@ fn a_log_of_an_abandoned_history_does_not_replace_the_restored_one() -> Result<(
 }
 
 #[test]
+fn a_returning_log_is_kept_if_its_disk_hides_the_newer_one() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
+    put(&cluster, &[("first", Some("1"))])?;
+    cluster.stop(2)?;
+    put(&cluster, &[("last-copy", Some("1"))])?;
+
+    restart_with(&mut cluster, SECOND)?;
+    cluster.start_node(2)?;
+    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    put(&cluster, &[("later", Some("1"))])?;
+
+    restart_with(&mut cluster, FIRST)?;
+    expect_everywhere(&mut cluster, &[("first", "1"), ("later", "1")])?;
+    cluster.stop(1)?;
+    let first = scratch(&cluster, 1, "data").display().to_string();
+    assert!(succeed(&cluster, &["storage", "dump", &first, "--records", "-o", "json"])?.contains("last-copy"));
+    Ok(())
+}
+
+#[test]
+fn a_reassignment_does_not_hide_a_missing_directory() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1], "delete", "1")?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    put(&cluster, &[("kept", Some("1"))])?;
+    // Also lets the broker report the move.
+    restart_with(&mut cluster, BOTH)?;
+    cluster.stop(2)?;
+    assert_eq!(cluster.on_any_broker(|conn| conn.reassign(TOPIC, 0, Some(&[2])))?, 0);
+
+    restart_with(&mut cluster, FIRST)?;
+    assert!(dirs_with_a_log(&cluster)?.is_empty(), "an empty log has replaced the missing one");
+
+    restart_with(&mut cluster, BOTH)?;
+    cluster.start_node(2)?;
+    wait_for_isr(&mut cluster, &[2])?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])
+}
+
+#[test]
 fn a_returning_log_is_kept_if_an_unclean_election_gave_up_its_records() -> Result<()> {
     let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
     restart_with(&mut cluster, BOTH)?;

@@ -10,7 +10,7 @@ use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
 use super::ledger::{Ledger, PARTITIONS, TOPIC};
-use super::{TIMEOUT, data, flip, plan, succeed};
+use super::{TIMEOUT, data, flip, histories, plan, split_plan, succeed};
 use crate::compaction::read_committed;
 use crate::transactions::producer;
 
@@ -121,4 +121,28 @@ fn a_damaged_tombstone_still_deletes_its_key() -> Result<()> {
     assert!(report.contains("t-0: offsets 1-1 need a check"), "{report}");
     assert!(!report.contains("offsets 0-0") && !report.contains("lost:"), "{report}");
     Ok(())
+}
+
+#[test]
+fn a_repaired_log_that_has_led_is_not_truncated_at_its_gap() -> Result<()> {
+    let mut cluster = histories::start(&split_plan(), &[1], "compact", "1")?;
+    histories::put(&cluster, &[("first", Some("1"))])?;
+    for value in ["1", "2"] {
+        histories::put(&cluster, &[("twice", Some(value))])?;
+    }
+    histories::wait_for_keys(&mut cluster, &["first", "twice"])?;
+
+    // The cleaner's gap counts like a lost batch.
+    cluster.stop(1)?;
+    fs::remove_file(cluster.spec(1).data_dir().join("store/db/CURRENT"))?;
+    repair_and_start(&mut cluster)?;
+    histories::put(&cluster, &[("later", Some("1"))])?;
+    assert_eq!(cluster.on_any_broker(|conn| conn.reassign(histories::TOPIC, 0, Some(&[1, 2])))?, 0);
+    histories::wait_for_isr(&mut cluster, &[1, 2])?;
+
+    cluster.stop(1)?;
+    cluster.stop(2)?;
+    cluster.start_node(1)?;
+    succeed(&cluster, &["leader", "elect", histories::TOPIC, "--unclean", "--yes"])?;
+    histories::wait_for_keys(&mut cluster, &["first", "twice", "later"])
 }

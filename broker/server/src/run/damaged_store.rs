@@ -61,7 +61,9 @@ pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -
     let mut missing = BTreeMap::<DirId, Vec<String>>::new();
 
     for topic in image.topics() {
-        for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, one)| one.replicas.len() == 1) {
+        for (index, partition) in
+            topic.partitions.iter().enumerate().filter(|(_, one)| is_only_copy(one, config.node_id))
+        {
             if let Some(id) = partition.dir_of(config.node_id).filter(is_missing) {
                 missing.entry(id).or_default().push(format!("{}-{index}", topic.name));
             }
@@ -83,8 +85,14 @@ pub fn is_eligible_in(missing: &[DirSetup], image: &Image, node: NodeId) -> bool
     let may_be_missing = |id: DirId| missing.iter().any(|dir| id == dir.id || id == DirId::UNASSIGNED);
     let partitions = image.topics().flat_map(|topic| topic.partitions.iter());
     partitions
-        .filter(|partition| partition.replicas.len() > 1 && partition.dir_of(node).is_some_and(may_be_missing))
+        .filter(|partition| !is_only_copy(partition, node) && partition.dir_of(node).is_some_and(may_be_missing))
         .any(|partition| partition.isr.contains(&node) || partition.elr.contains(&node))
+}
+
+/// A replica that a reassignment is still adding does not count.
+fn is_only_copy(partition: &PartitionImage, node: NodeId) -> bool {
+    let mut others = partition.replicas.iter().filter(|id| **id != node);
+    others.all(|id| partition.adding.contains(id)) && !partition.is_complete_without(node)
 }
 
 fn abbreviate(partitions: &[String]) -> String {

@@ -41,6 +41,7 @@ mod reconcile;
 mod recopy;
 mod remote_log;
 mod repair;
+mod repair_gaps;
 mod returned_dirs;
 mod shared;
 mod stale_leaders;

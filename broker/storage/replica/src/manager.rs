@@ -23,6 +23,7 @@ use crate::missing_dirs::can_copy_again;
 use crate::partition::{OpenLog, Partition};
 use crate::reconcile;
 use crate::remote_log::RemoteLog;
+use crate::repair_gaps::RepairGaps;
 use crate::shared::Shared;
 use crate::state::{PartitionState, Writer};
 use crate::topic_stats::{HostedTopic, Traffic};
@@ -47,6 +48,7 @@ pub struct ReplicaManager {
     /// broker.
     leadership_deferred: AtomicBool,
     moves: Moves,
+    repair_gaps: RepairGaps,
     unknown: UnknownLogs,
     /// Locked before `table`.
     commit_pause: Mutex<Option<CommitPause>>,
@@ -99,6 +101,7 @@ impl ReplicaManager {
             table: RwLock::default(),
             applied: Mutex::new(None),
             leadership_deferred: AtomicBool::new(false),
+            repair_gaps: RepairGaps::default(),
             moves: Moves::default(),
             unknown: UnknownLogs::default(),
             commit_pause: Mutex::default(),
@@ -254,7 +257,7 @@ impl ReplicaManager {
             for key in reconcile::remove_deleted_logs(self.logs(), image, self.node_id) {
                 self.unknown.keep(self.logs(), key);
             }
-            reconcile::truncate_at_gaps(self.logs(), image, self.node_id);
+            self.repair_gaps.truncate(self.logs(), image, self.node_id);
         }
         for topic in &topics {
             self.remove_reassigned(&before, topic);
@@ -514,6 +517,9 @@ impl ReplicaManager {
                 continue;
             }
             let is_led = image.leader == self.node_id;
+            if is_led {
+                self.repair_gaps.accept(self.logs(), partition.key());
+            }
             if is_led && !partition.prepare_leadership(image, Writer::of(topic)) {
                 self.fetchers.stop(&partition.key());
                 self.shared.pending.request_rebuild(partition.key(), image.leader_epoch);

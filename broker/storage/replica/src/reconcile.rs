@@ -1,13 +1,12 @@
-//! Compares the stored logs with the metadata: which may be deleted, and which must be truncated before they are opened.
+//! Compares the stored logs with the metadata: which of them may be deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millrace_log::manager::{NoopObserver, Slot};
-use millrace_log::{LogDir, LogManager, PartitionKey, rows};
+use millrace_log::{LogManager, PartitionKey};
 use millrace_metadata::limits::spans_rollback;
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicId};
-use millrace_store::{KvBatch, StoreError};
 
 /// Deletes the logs of deleted topics and reassigned replicas. Returns the logs that are not in the metadata. They are
 /// kept, because the metadata may be older than they are.
@@ -53,34 +52,4 @@ pub(crate) fn forgotten_topics(image: &Image, removed: &[TopicId]) -> BTreeSet<T
 /// Whether a reassignment has removed a replica of the partition that was `before` and is `now`.
 pub(crate) fn is_reassigned(before: Option<&PartitionImage>, now: Option<&PartitionImage>) -> bool {
     before.zip(now).is_some_and(|(before, now)| !spans_rollback(before.leader_epoch, now.leader_epoch))
-}
-
-/// An offline repair leaves gaps, which replication would never fill. Where another replica has all committed records,
-/// the log is truncated at its first gap and fetched again.
-pub(crate) fn truncate_at_gaps(logs: &LogManager, image: &Image, node: NodeId) {
-    for dir in logs.dirs().iter().filter(|dir| !dir.is_offline()) {
-        if let Err(error) = truncate_in(dir, logs, image, node) {
-            dir.fail(&error);
-        }
-    }
-}
-
-fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId) -> Result<(), StoreError> {
-    let kv = dir.rows()?;
-    let gaps: BTreeMap<_, _> = rows::scan_first_gaps(&*kv)?.into_iter().collect();
-    if gaps.is_empty() {
-        return Ok(());
-    }
-
-    let mut done = KvBatch::default();
-    for (key, slot) in logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)) {
-        let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
-        let has_eligible = !known.isr.is_empty() || !known.elr.is_empty();
-        if has_eligible && !known.isr.contains(&node) && !known.elr.contains(&node) {
-            logs.open_log(&slot, Arc::default(), Arc::new(NoopObserver))?.truncate(*gap)?;
-            rows::delete_first_gap(&mut done, slot.plog);
-        }
-    }
-
-    if done.is_empty() { Ok(()) } else { kv.write(done, true) }
 }

@@ -43,6 +43,26 @@ impl StoredLog<'_> {
         Ok(epoch.is_some() && epoch == epoch_at(&*own, last_offset))
     }
 
+    fn last_epoch(&self) -> Result<Option<i32>, StoreError> {
+        let log = self.open()?;
+        Ok(epoch_at(&*log, log.bounds().end - 1).filter(|_| log.bounds().bytes > 0))
+    }
+
+    /// Keeps it under a partition number that is not among `keys`.
+    fn set_aside(
+        &self,
+        key: PartitionKey,
+        keys: &mut BTreeSet<PartitionKey>,
+        topic: Option<&str>,
+    ) -> Result<(), StoreError> {
+        let spare = spare_key(key, |key| keys.contains(key));
+        keys.insert(spare);
+        self.assign(Assignment { partition: spare.1, ..self.assignment })?;
+
+        tracing::warn!(topic, partition = key.1, dir = %self.dir, "a second log of this partition is kept as partition {}", spare.1);
+        Ok(())
+    }
+
     fn assign(&self, assignment: Assignment) -> Result<(), StoreError> {
         let mut batch = KvBatch::default();
         rows::put_assignment(&mut batch, self.plog, &assignment);
@@ -57,14 +77,28 @@ fn epoch_at(log: &dyn Plog, offset: i64) -> Option<i32> {
 /// Gives the highest generation to the log that the replica continues with, and sets aside any other that may be a last
 /// copy. `image` must precede this run's registration. Blocks on disk.
 pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn LogStore)]) -> Result<(), StoreError> {
-    if opened.len() < 2 {
+    let registered = image.broker(node).map_or(&[][..], |broker| &broker.dirs);
+    if opened.iter().all(|(dir, _)| registered.contains(dir)) {
         return Ok(());
     }
 
-    let registered = image.broker(node).map_or(&[][..], |broker| &broker.dirs);
     let stored = stored_logs(opened);
     let mut keys = BTreeSet::from_iter(stored.keys().copied());
     for (key, mut logs) in stored {
+        let partition = image.partition_by_id(key);
+        let topic = image.topic_name(&key.0);
+
+        // Mounting its disk has hidden the directory with the newer log.
+        if let ([only], Some(partition)) = (&logs[..], partition)
+            && !registered.is_empty()
+            && !registered.contains(&only.dir)
+            && partition.is_complete_without(node)
+            && only.last_epoch()?.is_some_and(|epoch| epoch < partition.unclean_epoch())
+        {
+            only.set_aside(key, &mut keys, topic)?;
+            continue;
+        }
+
         // A crash during a move leaves two logs in registered directories.
         let is_ordered =
             logs.iter().all(|log| registered.contains(&log.dir)) || logs.iter().all(|log| log.dir == logs[0].dir);
@@ -72,7 +106,6 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
             continue;
         }
 
-        let partition = image.partition_by_id(key);
         put_chosen_first(&mut logs, partition, node, registered)?;
 
         let chosen = &logs[0];
@@ -83,17 +116,13 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
 
         // After an unclean election, even a complete replica may lack the records of the returning log.
         let has_complete_replica = partition.is_some_and(|partition| partition.is_complete_without(node));
-        let topic = image.topic_name(&key.0);
         for other in &logs[1..] {
             if other.end()? == 0 || (has_complete_replica && chosen.continues(other)?) {
                 tracing::info!(topic, partition = key.1, dir = %other.dir, "deleting a second log of this partition");
                 continue;
             }
 
-            let spare = spare_key(key, |key| keys.contains(key));
-            keys.insert(spare);
-            other.assign(Assignment { partition: spare.1, ..other.assignment })?;
-            tracing::warn!(topic, partition = key.1, dir = %other.dir, "a second log of this partition is kept as partition {}", spare.1);
+            other.set_aside(key, &mut keys, topic)?;
         }
     }
     Ok(())
