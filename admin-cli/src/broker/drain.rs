@@ -1,5 +1,7 @@
 //! `millrace broker drain`.
 
+use std::path::Path;
+
 use clap::Args;
 use millrace_admin::brokers::hidden_replicas;
 use millrace_admin::operation_requests::encode_rate;
@@ -102,7 +104,8 @@ impl Render for Drained {
                 page.line(match &self.directory {
                     Some(path) => format!(
                         "Remove {path} from log.dirs and restart the broker, or use it again with \
-                             `millrace broker undrain {broker} --directory {path}`."
+                             `millrace broker undrain {broker} --directory {path}`. If it has __cluster_metadata, first \
+                             stop the node, move that to another disk, and set metadata.log.dir."
                     ),
                     None => format!(
                         "Stop it and unregister it with `millrace broker remove {broker}`, or move \
@@ -178,7 +181,7 @@ async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<V
         return Ok(ours.map(|placed| Held { topic: placed.topic, partition: placed.partition }).collect());
     };
     let dirs = client.describe_log_dirs(running(&client.brokers().await?, broker.into())?).await?;
-    let replicas = dirs.into_iter().filter(|dir| dir.path == path).flat_map(|dir| dir.replicas);
+    let replicas = dirs.into_iter().filter(|dir| Path::new(&dir.path) == Path::new(path)).flat_map(|dir| dir.replicas);
     Ok(replicas.map(|replica| Held { topic: replica.partition.0, partition: replica.partition.1 }).collect())
 }
 

@@ -16,6 +16,7 @@ use crate::error::Error;
 
 /// How the place of a value from a revision begins.
 const REVISION_PLACE: &str = "configuration ";
+const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 
 pub struct InForce {
     /// The applied revision, such as production:2, and its properties.
@@ -99,7 +100,21 @@ impl InForce {
     /// Describes the data that the retention of these properties deletes.
     pub fn losses(&self, new: &str) -> Vec<String> {
         let lost = |key| self.topic_defaults(key, new).find_map(|(old, new)| loss(key, old.value(), new.value()));
-        cleanup_policy::RETENTION_KEYS.into_iter().filter_map(lost).collect()
+        cleanup_policy::RETENTION_KEYS.into_iter().filter_map(lost).chain(self.lost_offsets(new)).collect()
+    }
+
+    fn lost_offsets(&self, new: &str) -> Option<String> {
+        let wanted = parts(new).at_start.remove(OFFSETS_RETENTION);
+
+        self.brokers.values().find_map(|all| {
+            let before = values(all, OFFSETS_RETENTION).next()?.value.as_ref()?;
+            let own = values(all, OFFSETS_RETENTION).find(|value| !is_from_revision(value));
+            let after = wanted.as_ref().or(own?.value.as_ref())?;
+
+            (after.trim().parse::<i64>().ok()? < before.trim().parse().ok()?).then(|| {
+                format!("{OFFSETS_RETENTION} becomes {after}, and was {before}: idle groups lose their offsets.")
+            })
+        })
     }
 
     /// The default of a topic setting on each broker, now and with these properties.

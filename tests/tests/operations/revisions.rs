@@ -56,6 +56,30 @@ fn a_broker_that_cannot_run_the_applied_revision_does_not_join() -> Result<()> {
 }
 
 #[test]
+fn an_old_copy_of_the_revision_on_a_second_disk_does_not_return() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 2, 1))?;
+    run(&cluster, "configuration create p -c num.partitions=7 -c offsets.retention.minutes=20000")?;
+    run(&cluster, "configuration apply p")?;
+    assert_asks(&cluster, "configuration rollback", "offsets.retention.minutes becomes 10080, and was 20000");
+
+    let second = cluster.spec(2).data_dir();
+    let first = second.with_file_name("first");
+    cluster.stop(2)?;
+    let dirs = format!("{},{}", first.display(), second.display());
+    *cluster.spec_mut(2)? = cluster.spec(2).clone().set("log.dirs", &dirs);
+    cluster.start_node(2)?;
+    run(&cluster, "configuration revise p -u num.partitions")?;
+    run(&cluster, "configuration apply p")?;
+
+    cluster.stop(2)?;
+    std::fs::remove_dir_all(first)?;
+    cluster.start_node(2)?;
+    let explained = run(&cluster, "config explain broker 2 num.partitions")?;
+    assert!(!explained.contains("p:1"), "{explained}");
+    Ok(())
+}
+
+#[test]
 fn a_topic_that_is_created_during_a_cancelled_rollout_gets_the_former_defaults() -> Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     run(&cluster, "configuration create p -c message.max.bytes=100000")?;

@@ -1,10 +1,11 @@
 //! This node's copy of its revision and the outcome of its last attempt to start with another. One small JSON file,
 //! replaced atomically; the field names below are its format.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use millrace_config::{BrokerConfig, ConfigError, Settings};
+use millrace_config::{BrokerConfig, ConfigError, Settings, Source};
 use millrace_core::storage::layout::IDENTITY;
 use millrace_metadata::Image;
 use millrace_metadata::config::revision;
@@ -111,12 +112,20 @@ impl LocalRevision {
 
     /// Whether a start with `other` would give the same `settings`.
     pub(super) fn is_equivalent(&self, settings: &Settings, other: Option<&StoredRevision>) -> bool {
-        let at_start = |stored: Option<&StoredRevision>| stored.map(|it| revision::parts(&it.properties).at_start);
-        let own = at_start(self.for_start()).unwrap_or_default();
-        let other = at_start(other).unwrap_or_default();
+        // The settings decide, because another directory may have had the copy when this process started.
+        let running = settings.iter().filter_map(|(key, setting)| match &setting.source {
+            Source::Revision(name) => Some((key.to_string(), name)),
+            _ => None,
+        });
+        let running: BTreeMap<String, &String> = running.collect();
+        let name = other.map(|other| other.id().to_string());
+        if self.for_start() == other && !running.is_empty() && running.values().all(|it| Some(*it) == name.as_ref()) {
+            return true;
+        }
 
-        let mut changed = own.keys().chain(other.keys()).filter(|key| own.get(*key) != other.get(*key));
-        changed.all(|key| settings.agrees_with_revision(key, other.get(key).map(String::as_str)))
+        let wanted = other.map(|other| revision::parts(&other.properties).at_start).unwrap_or_default();
+        let mut keys = running.keys().chain(wanted.keys());
+        keys.all(|key| settings.agrees_with_revision(key, wanted.get(key).map(String::as_str)))
     }
 
     fn for_start(&self) -> Option<&StoredRevision> {

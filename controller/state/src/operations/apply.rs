@@ -12,6 +12,9 @@ use millrace_metadata::{ApiError, ConfigResource, NodeId, Record, ResourceKind};
 use super::health::{health_problem, must_wait};
 use crate::{Cx, Draft, configs, election};
 
+/// How long a rollback waits for replicas, which the revision itself may keep from catching up.
+const ROLLBACK_WAIT_MS: i64 = 60_000;
+
 pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
     let image = draft.image();
     operation.steps.retain(|step| image.broker(step.broker).is_some());
@@ -153,8 +156,13 @@ fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
     // Revert the broker in mid-change without a health check: it may be the reason why the cluster is unhealthy.
     let changing = operation.steps.iter().position(|step| step.state == StepState::Changing);
     let changed = operation.steps.iter().rposition(|step| step.state == StepState::Changed);
+    let last_step_ms = operation.steps.iter().map(|step| step.since_ms).max().unwrap_or(0);
+    let is_overdue = cx.wall_ms - last_step_ms > ROLLBACK_WAIT_MS
+        && !operation.paused
+        && image.brokers().all(|broker| broker.is_active());
+
     match changing.or(changed) {
-        Some(at) if changing.is_some() || !must_wait(image, operation, cx.defaults) => {
+        Some(at) if changing.is_some() || is_overdue || !must_wait(image, operation, cx.defaults) => {
             set(&mut operation.steps[at], StepState::Reverting, cx.wall_ms);
         }
         Some(_) => {}

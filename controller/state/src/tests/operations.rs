@@ -231,6 +231,33 @@ fn operations_queue_pause_and_cancel() {
 }
 
 #[test]
+fn a_cancellation_ends_although_the_revision_breaks_replication() {
+    let mut cluster = configured();
+    let operation = cluster.operate(OperationAction::Apply(id(1))).unwrap();
+    while cluster.moved(operation) != [2, 3] {
+        cluster.report(2, None);
+        cluster.advance();
+    }
+
+    // Broker 3 restarts, and never catches up.
+    cluster.fence(3);
+    cluster.heartbeat(3, |_| {});
+    cluster.operate(OperationAction::Cancel(operation)).unwrap();
+    let run = |cluster: &mut Cluster| {
+        for _ in 0..5 {
+            cluster.report(2, None);
+            cluster.report(3, None);
+            cluster.advance();
+        }
+        cluster.operation(operation).state
+    };
+
+    assert_eq!(run(&mut cluster), OperationState::Cancelling);
+    cluster.wall_ms += 60_001;
+    assert_eq!(run(&mut cluster), OperationState::Cancelled);
+}
+
+#[test]
 fn history_and_queue_are_bounded() {
     let mut cluster = configured();
     for number in 0..OPERATIONS_KEPT + 5 {
