@@ -36,6 +36,20 @@ pub fn may_write(port: u16, user: &str, topic: &str) -> Result<bool> {
 }
 
 #[test]
+fn no_copied_acl_closes_an_open_cluster() -> Result<()> {
+    let mut source = Cluster::start(&guarded().env("CLUSTER_ID", CLUSTER_ID))?;
+    fill(&mut source, &["orders"])?;
+    run(&source, "acl add app idempotent-write cluster --yes")?;
+
+    let open = guarded().set("super.users", "User:root").set("allow.everyone.if.no.acl.found", "true");
+    let pair = Pair { source, target: Cluster::start(&open)? };
+    pair.link(&["--acls"])?;
+    wait_for_acls(&pair, "linked")?;
+    assert!(!run(&pair.target, "acl list")?.contains("User:app"));
+    Ok(())
+}
+
+#[test]
 fn a_denial_stays_when_another_link_copies_its_topic() -> Result<()> {
     let acls = ["alice read topic hr --prefixed", "alice read topic hr-wages --deny"];
     let (pair, port) = with_acls(&["hr-news", "hr-wages"], &acls)?;

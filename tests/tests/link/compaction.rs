@@ -182,8 +182,13 @@ fn a_promotion_finds_the_records_that_only_the_copy_has_compacted() -> Result<()
 
 #[test]
 fn a_copy_that_is_not_compacted_may_keep_what_the_source_has_cleaned() -> Result<()> {
-    let (mut pair, link) =
-        paused(SHORT_MS, &[&COMPARE_KEYS[..], &["-c", "topic.config.cleanup.policy=delete"]].concat())?;
+    ["topic.config.cleanup.policy=delete", "config.properties.exclude=cleanup.policy"]
+        .into_iter()
+        .try_for_each(uncompacted)
+}
+
+fn uncompacted(setting: &str) -> Result<()> {
+    let (mut pair, link) = paused(SHORT_MS, &[&COMPARE_KEYS[..], &["-c", setting]].concat())?;
     erase(&pair.source, "never-copied")?;
     link.run(&["resume"])?;
     pair.wait_for_bounds("table")?;

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use clap::Args;
 use millrace_admin::links::{Link, LinkedPartition, LinkedTopic};
 use millrace_client::Client;
-use millrace_metadata::config::list_items;
+use millrace_metadata::config::{list_items, parse_bool};
 use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action, link_state};
 use serde::Serialize;
 
@@ -192,7 +192,8 @@ pub async fn compare_topics(
             continue;
         }
 
-        let compacted = compacted_sides(link, policies.get(&topic.name).map_or("", String::as_str));
+        let compacted =
+            compacted_sides(link, policies.get(&topic.name).map_or("", String::as_str), known.doubts_keys(&topic.name));
         if !topic.has_all_partitions() {
             let what = format!("some partitions of {} have no leader", topic.name);
             all.errors.push(Error::failed(what, "Run `millrace doctor` to find the cause."));
@@ -218,11 +219,16 @@ pub async fn compare_topics(
     Ok(all)
 }
 
-/// The copy's `cleanup.policy` is also the source's, unless the link sets it.
-fn compacted_sides(link: &Link, policy: &str) -> Compacted {
+/// `policy` is the copy's. The source may have another, or have had one if the link `doubts_keys`.
+fn compacted_sides(link: &Link, policy: &str, doubts_keys: bool) -> Compacted {
+    let setting = |key: &str| link.settings.get(key).map(|value| value.trim());
+    let may_differ = setting("topic.config.cleanup.policy").is_some()
+        || setting("config.properties.exclude").is_some()
+        || setting("sync.topic.configs.enabled").and_then(parse_bool) == Some(false);
+
     if list_items(policy).contains(&"compact") {
         Compacted::Both
-    } else if link.settings.contains_key("topic.config.cleanup.policy") {
+    } else if may_differ || doubts_keys {
         Compacted::Source
     } else {
         Compacted::Neither

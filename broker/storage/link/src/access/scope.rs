@@ -15,6 +15,8 @@ pub(crate) struct AclScope<'a> {
     /// `None` before its creation.
     pub link: Option<&'a Link>,
     pub settings: &'a LinkSettings,
+    /// This cluster's `allow.everyone.if.no.acl.found`.
+    pub allows_everyone: bool,
 }
 
 impl AclScope<'_> {
@@ -49,7 +51,8 @@ impl AclScope<'_> {
             }
             ResourceKind::Group if names_one(acl) => is_denial || self.settings.selects_group(&acl.name),
             ResourceKind::Topic | ResourceKind::Group | ResourceKind::TransactionalId => true,
-            ResourceKind::Cluster => acl.operation == Operation::IdempotentWrite,
+            // As the first ACL of an open cluster, it would lock out its brokers and administrators.
+            ResourceKind::Cluster => acl.operation == Operation::IdempotentWrite && !self.allows_everyone,
             ResourceKind::DelegationToken | ResourceKind::User => false,
         }
     }
@@ -108,7 +111,7 @@ mod tests {
         ];
         let values = [("topics", "orders"), ("groups", "billing")].map(|(key, value)| (key.into(), value.into()));
         let settings = LinkSettings::parse(&values.into()).unwrap();
-        let scope = AclScope { image: &Image::default(), link: None, settings: &settings };
+        let scope = AclScope { image: &Image::default(), link: None, settings: &settings, allows_everyone: false };
 
         for (kind, pattern, name, operation, permission, is_copied) in cases {
             let principal = "User:alice".to_owned();

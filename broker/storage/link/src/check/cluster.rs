@@ -68,7 +68,9 @@ async fn count_acls(
     findings: &mut Findings,
 ) -> Result<usize, LinkError> {
     let Some((all, _)) = access::acls(&snapshot.client, planner.image).await? else { return Ok(0) };
-    let (selected, others) = AclScope { image: planner.image, link: None, settings: planner.link }.select(&all);
+    let allows_everyone = host.allows_everyone();
+    let scope = AclScope { image: planner.image, link: None, settings: planner.link, allows_everyone };
+    let (selected, others) = scope.select(&all);
     if !planner.link.follows_acls {
         return Ok(selected.len());
     }
@@ -77,7 +79,7 @@ async fn count_acls(
     if planner.host.has_authorizer {
         let topics = snapshot.metadata.topics.iter().map(name_of).collect();
         let acls = selected.iter().chain(planner.image.acls().iter().map(|acl| &**acl));
-        unprotected::report(&topics, acls, host.allows_everyone(), findings);
+        unprotected::report(&topics, acls, allows_everyone, findings);
     }
 
     for acl in others.iter().filter(|acl| !planner.image.acls().contains(acl)) {

@@ -43,7 +43,9 @@ pub(super) async fn follow(
 
     let image = cx.host.image();
     let link = image.link_by_id(cx.link.id).unwrap_or(&cx.link);
-    let (source, _) = AclScope { image: &image, link: Some(link), settings: &cx.settings }.select(&all);
+    let allows_everyone = cx.host.allows_everyone();
+    let (source, _) =
+        AclScope { image: &image, link: Some(link), settings: &cx.settings, allows_everyone }.select(&all);
     let other_groups = groups_of_siblings(&image, link)?;
     let planner = AclPlanner {
         image: &image,
@@ -114,7 +116,12 @@ async fn adopt_revoked_grants(cx: &Context, source: &[Acl]) -> Result<(), LinkEr
     let revoked =
         stopped.flat_map(|other| &other.acls).filter(|acl| is_topic_grant(acl) && source.binary_search(acl).is_err());
 
-    let scope = AclScope { image: &image, link: Some(link), settings: &cx.settings };
+    let scope = AclScope {
+        image: &image,
+        link: Some(link),
+        settings: &cx.settings,
+        allows_everyone: cx.host.allows_everyone(),
+    };
     let mut acls: BTreeSet<&Acl> = link.acls.iter().filter(|acl| image.acls().contains(acl)).collect();
     let owned = acls.len();
     acls.extend(revoked.filter(|acl| image.acls().contains(acl) && scope.opens_copy(acl)));
