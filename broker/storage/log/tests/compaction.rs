@@ -9,6 +9,7 @@ use millrace_log::cleaner::{CleanError, CleaningBounds};
 use millrace_log::manager::NoopObserver;
 use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogManager, LogRequest, Origin, PartitionLog};
 use millrace_metadata::config::{CleanupPolicy, TopicConfig};
+use millrace_metadata::tiering::RemoteHead;
 use millrace_metadata::{DirId, TopicId};
 use millrace_records::{BatchBuilder, BatchView, Batches, Compression, Marker, OwnedRecord};
 use millrace_store::{
@@ -404,6 +405,27 @@ fn a_copied_tombstone_stays_for_delete_retention_ms_after_the_pass_that_removes_
     assert_eq!(follower.offsets_after_cleaning(2_000), [1, 2]);
     assert_eq!(follower.offsets_after_cleaning(1_999 + DELETE_RETENTION_MS), [1, 2]);
     assert_eq!(follower.offsets_after_cleaning(2_000 + DELETE_RETENTION_MS), [2]);
+}
+
+#[test]
+fn the_marker_of_an_evicted_transaction_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    let mut history = Vec::new();
+    for _ in 0..3 {
+        history.push(replica.append(next_batch(&history, &[(1, false)], Compression::None, 2), Origin::Client));
+        let marker = Marker { producer_id: 2, producer_epoch: 0, coordinator_epoch: 0, committed: true };
+        replica.append(marker.encode(0), Origin::Coordinator);
+    }
+
+    replica.log.set_remote_head(Some(Arc::new(RemoteHead { end: 6, ..RemoteHead::empty(1, 0, 0) })));
+    replica.log.set_log_start(1).unwrap();
+    for now_ms in [1_000, 2_000, 3_000] {
+        replica.clean(1 << 20, usize::MAX, now_ms);
+    }
+
+    let offsets = replica.batches(1, 6).iter().map(|bytes| view(bytes).base_offset()).collect::<Vec<_>>();
+    assert_eq!(offsets, [1, 4, 5]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Decides what remains of each batch (`Cleaner.cleanInto`, `CleanedTransactionMetadata.java`).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use millrace_records::filter::{Unpacked, empty};
@@ -48,12 +48,16 @@ pub struct BatchFilter {
     pub expiry_offset: i64,
     pub delete_retention_ms: i64,
     pub max_message_bytes: usize,
+    /// The bucket has records before the first batch.
+    pub follows_evicted: bool,
     pub progress: Progress,
 }
 
 pub struct Progress {
     /// Producers with a batch since their last marker, and whether any of these batches is retained.
     in_txn: HashMap<i64, bool>,
+    /// Producers that have had a marker, if the log follows evicted records.
+    ended: HashSet<i64>,
     /// The leader epoch of the previous batch.
     leader_epoch: i32,
     /// Offsets of the removed markers, ascending.
@@ -71,6 +75,7 @@ impl Default for Progress {
     fn default() -> Progress {
         Progress {
             in_txn: HashMap::new(),
+            ended: HashSet::new(),
             leader_epoch: -1,
             removed_markers: Vec::new(),
             next_horizon_ms: NEVER,
@@ -138,7 +143,8 @@ impl BatchFilter {
 
     fn marker(&mut self, batch: BatchView<'_>, bytes: &Bytes, is_needed: bool) -> Result<Option<Bytes>, DecodeError> {
         let data = self.progress.in_txn.remove(&batch.producer_id());
-        if data == Some(true) || is_needed {
+        let may_end_evicted = self.follows_evicted && self.progress.ended.insert(batch.producer_id());
+        if data == Some(true) || is_needed || may_end_evicted {
             return Ok(Some(bytes.clone()));
         }
 

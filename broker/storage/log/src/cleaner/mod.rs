@@ -123,6 +123,7 @@ impl PartitionLog {
             expiry_offset: plan.expiry_offset,
             delete_retention_ms: config.delete_retention_ms,
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
+            follows_evicted: self.remote_head().is_some_and(|head| head.start < self.bounds().log_start),
             progress: Progress::default(),
         };
 

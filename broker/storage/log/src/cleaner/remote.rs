@@ -41,6 +41,7 @@ impl RemotePass {
             expiry_offset,
             delete_retention_ms: config.delete_retention_ms,
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
+            follows_evicted: false,
             progress: Progress::default(),
         };
         RemotePass { filter, is_partial: false }
