@@ -100,12 +100,12 @@ fn keys(topic: &TopicImage) -> impl Iterator<Item = (TopicId, i32)> {
     (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index))
 }
 
-/// Whether the replicas of some partition may start at different offsets.
+/// Whether a replica may start elsewhere than the others, or has yet to continue after the uploaded offsets.
 fn needs_reports(image: &Image, topic: &TopicImage) -> bool {
-    let mut replicated = keys(topic).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.len() > 1);
+    let mut heads = keys(topic).filter_map(|key| image.tiering().head(key));
     image.level(MILLRACE_VERSION) >= LOCAL_STARTS
         && !is_service_state(&topic.name)
-        && replicated.any(|(key, _)| image.tiering().head(key).is_some_and(|head| head.root.is_some()))
+        && heads.any(|head| head.end > 0 || head.restore.is_some())
 }
 
 fn advance(draft: &mut Draft, key: (TopicId, i32), defaults: &Defaults) {

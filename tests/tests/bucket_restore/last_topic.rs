@@ -9,6 +9,30 @@ use super::{Bucket, TIERED, TIMEOUT, append, destroy, run, succeed};
 const TOPIC: &str = "orders";
 
 #[test]
+fn turning_tiering_off_before_the_download_reuses_no_offset() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let plan = bucket.plan(1);
+    let mut old = bucket.start(&plan)?;
+    for topic in [TOPIC, "other"] {
+        old.create_topic(topic, 1, 1, &[TIERED])?;
+        append(&mut old, topic)?;
+    }
+    bucket.wait_for_whole_snapshot(&mut old)?;
+    destroy(&mut old)?;
+
+    let mut new = plan.prepare()?;
+    let (code, out, err) = bucket.try_restore(new.spec(1).data_dir(), &["--yes"])?;
+    assert_eq!(code, 0, "{out}{err}");
+    fs::rename(bucket.path().join("data"), bucket.scratch("unavailable"))?;
+    new.start_node(1)?;
+
+    let disable = ["-c", "remote.log.delete.on.disable=true", "-c", "remote.storage.enable=false"];
+    succeed(&new, &[&["topic", "alter", TOPIC, "--yes"][..], &disable].concat())?;
+    assert_eq!(append(&mut new, TOPIC)?, 1);
+    Ok(())
+}
+
+#[test]
 fn the_last_tiered_topic_stays_until_the_restored_offsets_are_downloaded() -> Result<()> {
     for flags in [&[][..], &["--read-only"]] {
         let bucket = Bucket::new()?;

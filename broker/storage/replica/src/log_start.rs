@@ -237,7 +237,9 @@ impl Partition {
     /// Whether a transaction is open here although the bucket has its outcome, as after an unclean election.
     fn lacks_markers(&self, head: &RemoteHead) -> Result<bool, StoreError> {
         let is_marked = self.marked_epoch.load(Ordering::Acquire) == self.leader_epoch();
-        if head.root.is_none() || is_marked || self.has_marker_writer(head) {
+        // Turning tiering off must not need the bucket.
+        let is_disabling = self.shared().image().tiering().is_disabling(&self.topic_id());
+        if head.root.is_none() || is_marked || is_disabling || self.has_marker_writer(head) {
             return Ok(false);
         }
 

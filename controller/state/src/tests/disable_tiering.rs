@@ -48,7 +48,7 @@ fn report_each(cluster: &mut Cluster, starts: &[(i64, i64)]) {
     panic!("the partition keeps changing");
 }
 
-fn report_all<const N: usize>(cluster: &mut Cluster, starts: [i64; N]) {
+pub(super) fn report_all<const N: usize>(cluster: &mut Cluster, starts: [i64; N]) {
     report_each(cluster, &starts.map(|offset| (offset, offset)));
 }
 

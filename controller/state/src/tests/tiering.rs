@@ -10,6 +10,7 @@ use millrace_metadata::tiering::{
 };
 use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, Image, NodeId, Record, Reply};
 
+use super::disable_tiering::report_all;
 use super::{Cluster, code};
 use crate::snapshot_records;
 
@@ -200,6 +201,7 @@ fn heads_exist_only_while_their_topic_is_uploaded() {
 
     assert_eq!(code(alter(&mut cluster, &[DISABLE])), Some(ErrorCode::InvalidConfig));
     alter(&mut cluster, &[DISABLE, CONFIRM]).unwrap();
+    report_all(&mut cluster, [0]);
     assert_eq!(cluster.image.tiering().heads().count(), 0);
     assert!(!upload_to(&mut cluster, "t", 20) && !upload_to(&mut cluster, TRANSACTION_STATE, 20));
 
@@ -396,6 +398,7 @@ fn damage_shrinks_only_for_a_broker_that_knows_all_of_it() {
     assert!(upload_to(&mut cluster, "t", 110));
     assert!(snapshot_records(&cluster.image).any(|record| matches!(record, Record::BucketDamage { .. })));
     alter(&mut cluster, &[DISABLE, CONFIRM]).unwrap();
+    report_all(&mut cluster, [0]);
     assert_eq!(cluster.image.tiering().damaged().count(), 0);
 }
 

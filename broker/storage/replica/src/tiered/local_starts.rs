@@ -100,7 +100,11 @@ impl Partition {
         let offset = if known.isr.contains(&node) && (self.is_leader() || self.is_follower()) {
             self.local_start_offset()
         } else if self.must_start_from_bucket(image, known) {
-            head.end
+            let end = head.restore.map_or(head.end, |restore| restore.end.max(head.end));
+            if known.leader == node {
+                self.skip_empty_log_to(end).ok()?;
+            }
+            end
         } else {
             return None;
         };
@@ -110,6 +114,13 @@ impl Partition {
         }
 
         report(image, self.key(), offset, self.retained_offset(offset, now_ms).ok()?)
+    }
+
+    /// A report may remove the head, and a restored leader would then assign its offsets again.
+    fn skip_empty_log_to(&self, end: i64) -> Result<(), StoreError> {
+        let _role = self.locked_state();
+        let is_behind = !self.is_leader() && self.size_bytes() == 0 && self.log_end_offset() < end;
+        if is_behind { self.skip_to(end) } else { Ok(()) }
     }
 
     /// Where a log that starts at `offset` would start after one more eviction. A replica that was stopped, or could
