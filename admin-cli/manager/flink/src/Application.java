@@ -105,6 +105,12 @@ final class Application {
         try {
             follow();
         } catch (Exception error) {
+            // The request would wait for every restart, and block the update that repairs the job.
+            Optional<Request> snapshot = run.request().filter(request -> request.kind() == Kind.SNAPSHOT);
+            if (snapshot.isPresent()) {
+                run.fail(snapshot.get(), error);
+            }
+
             // A failing job takes no savepoint, but it must be possible to update it without losing its state.
             Optional<Request> stop = run.request().filter(request -> request.kind() == Kind.STOP);
             if (stop.isEmpty() || findSubmitted().isPresent()) {

@@ -62,7 +62,12 @@ impl Clusters {
 
     /// The listener of a managed cluster that `bootstrap_servers` names, and that cluster.
     fn listener(&self, bootstrap_servers: &str) -> Option<(Listener, Cluster)> {
-        let (host, port) = bootstrap_servers.split(',').next()?.trim().rsplit_once(':')?;
+        // Some of the brokers may have been removed since.
+        bootstrap_servers.split(',').find_map(|server| self.listener_at(server.trim()))
+    }
+
+    fn listener_at(&self, server: &str) -> Option<(Listener, Cluster)> {
+        let (host, port) = server.rsplit_once(':')?;
         let port: u16 = port.parse().ok()?;
         let is_local = self.kubernetes.is_none() && Host::parse(host) == Host::Loopback;
 

@@ -14,6 +14,7 @@ use crate::settings::Settings;
 pub const ADMIN_FILE: &str = "admin.properties";
 /// The file in a broker's directory that holds the cluster's CA and [`client_authorities`].
 pub const CLIENT_AUTHORITIES_FILE: &str = "client-cas.pem";
+const MAPPING_RULES: &str = "ssl.principal.mapping.rules";
 pub const KEYS_LOCATION: &str = "sasl.aws.msk.iam.keys.location";
 
 /// The settings that do not depend on where a node runs.
@@ -69,6 +70,13 @@ pub fn node(cluster: &Cluster, node: &Node, files: &Files<'_>, operator: Setting
     settings.set("controller.listener.names", "CONTROLLER");
     settings.set("ssl.client.auth", "required");
     set_stores(&mut settings, "", &files.dir.join(NODE), &files.dir.join(NODE_CA));
+
+    // The operator's rules must not rename the nodes, which would then be no super users.
+    if settings.get(MAPPING_RULES).is_some() {
+        for listener in ["controller"].into_iter().chain(node.is_broker().then_some("internal")) {
+            settings.set(format!("listener.name.{listener}.{MAPPING_RULES}"), "DEFAULT");
+        }
+    }
 
     if node.is_broker() {
         add_broker(&mut settings, cluster, node, files);
@@ -159,9 +167,8 @@ fn set_aws_listener(settings: &mut Settings, spec: &Spec, Files { dir, .. }: &Fi
 
 /// Another CA can sign any name, and so also that of the nodes, which is a super user's.
 fn trust_client_authorities(settings: &mut Settings, cluster: &Cluster, prefix: &str, files: &Files<'_>) {
-    const RULES: &str = "ssl.principal.mapping.rules";
-    let own_rules = format!("{prefix}{RULES}");
-    let others = settings.get(&own_rules).or(settings.get(RULES)).unwrap_or("DEFAULT");
+    let own_rules = format!("{prefix}{MAPPING_RULES}");
+    let others = settings.get(&own_rules).or(settings.get(MAPPING_RULES)).unwrap_or("DEFAULT");
     let rules = format!("RULE:^.*{}.*$/CN=not-a-node/,{others}", node_name(cluster.meta.id()));
 
     settings.set(own_rules, rules);

@@ -15,6 +15,8 @@ use crate::store::Store;
 
 /// The data is about to be deleted, so a clean shutdown is worth little.
 const DELETE_GRACE: Duration = Duration::from_millis(200);
+/// After a failed reboot, the operator has this long for an update, which the next attempt would block.
+const REBOOT_PAUSE_MS: u64 = 5 * 60_000;
 
 impl Workload for Clusters {
     type Record = Cluster;
@@ -50,10 +52,16 @@ impl Workload for Clusters {
 
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, "startedz").await?;
-            if problem.is_none() && self.reboot_for_keys(&cluster)? {
+            let outdated = self.with_other_keys(&cluster)?;
+            if problem.is_none() && !outdated.is_empty() && !has_failed_reboot(&cluster) {
+                tracing::info!("rebooting the brokers of cluster {name}, because they use another key file");
+                let spec = cluster.spec.clone();
+                self.store.update(name, |cluster| cluster.begin(Kind::RebootNode, spec, &outdated, [].into()))?;
                 return Ok(Next::Soon);
             }
 
+            let other_keys = outdated.first().map(|id| format!("broker {id} uses a former key file until it reboots"));
+            let problem = problem.or(other_keys);
             let next = if problem.is_some() { Next::Soon } else { Next::Later };
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };
@@ -82,28 +90,15 @@ impl Workload for Clusters {
 }
 
 impl Clusters {
-    /// Begins to reboot the brokers that use a former `--keys` file, and returns whether it did. After a failed reboot
-    /// it waits for the operator's next operation, which another attempt would block.
-    fn reboot_for_keys(&self, cluster: &Cluster) -> Result<bool> {
-        if cluster.operations.last().is_some_and(|last| last.kind == Kind::RebootNode && last.error.is_some()) {
-            return Ok(false);
-        }
-
+    /// The brokers that use a former `--keys` file.
+    fn with_other_keys(&self, cluster: &Cluster) -> Result<Vec<i32>> {
         let mut outdated = Vec::new();
         for node in &cluster.nodes {
             if self.supervisor().has_other_keys(cluster, node)? {
                 outdated.push(node.id);
             }
         }
-        if outdated.is_empty() {
-            return Ok(false);
-        }
-
-        let name = &cluster.meta.name;
-        tracing::info!("rebooting the brokers of cluster {name}, because they use another key file");
-        let reboot =
-            |cluster: &mut Cluster| cluster.begin(Kind::RebootNode, cluster.spec.clone(), &outdated, [].into());
-        self.store.update(name, reboot).map(|_| true)
+        Ok(outdated)
     }
 
     fn started_since(&self, cluster: &Cluster, since_ms: u64) -> Result<Vec<i32>> {
@@ -122,6 +117,11 @@ impl Clusters {
         let exited = try_join_all(cluster.all_nodes().map(|node| supervisor.stop(cluster, node, DELETE_GRACE))).await?;
         Ok(!exited.contains(&false))
     }
+}
+
+fn has_failed_reboot(cluster: &Cluster) -> bool {
+    let failed = cluster.operations.last().filter(|last| last.kind == Kind::RebootNode && last.error.is_some());
+    failed.and_then(|failed| failed.ended_ms).is_some_and(|ms| now_ms().saturating_sub(ms) < REBOOT_PAUSE_MS)
 }
 
 fn record(cluster: &mut Cluster, progress: Progress, restarted: &[i32]) {

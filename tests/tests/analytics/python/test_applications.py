@@ -148,6 +148,8 @@ def failures():
         # A job that fails on a record takes no savepoint, and is updated from its last checkpoint.
         produce("numbers", ["{broken", {"id": 2}])
         assert "does not match the table" in wait_for("the failure", application.failures, PATIENCE)[0]
+        application.call("create_application_snapshot", SnapshotName="late")
+        wait_for("the snapshot's end", lambda: application.snapshot("late")["SnapshotStatus"] == "FAILED", PATIENCE)
         assert application.update(f"{copy} /*+ OPTIONS('json.ignore-parse-errors' = 'true') */") is None
         wait_for("the output", lambda: len(committed("copies")) > 1, PATIENCE)
         assert committed("copies") == ['{"id":1}', '{"id":2}']

@@ -168,7 +168,8 @@ def running_connector():
         }
         servers, input_file, output_file = manager.bootstrap(arn, "SaslScram"), HOME / "in.txt", HOME / "out.txt"
         reading = {"connector.class": "FileStreamSink", "topics": "granted", "file": str(output_file)}
-        sink = Connector(manager, "sink", servers, reading, **fields)
+        # The first server stands for a broker that has been removed.
+        sink = Connector(manager, "sink", f"127.0.0.1:1,{servers}", reading, **fields)
         sink.settle("RUNNING")
         assert_workers_are_protected(alice, "safe")
 

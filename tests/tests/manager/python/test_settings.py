@@ -66,9 +66,11 @@ def test_kafka_clients():
 
 def test_broker_properties():
     file = DATA / "broker.properties"
-    write_private(file, f"aws.s3.directory={HOME}/first\n")
+    write_private(file, f"aws.s3.directory={HOME}/first\nssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/\n")
     with Manager() as manager:
         arn = manager.create("tuned", brokers=2)
+        # Only super users may act on the cluster from here on.
+        millrace(*admin("tuned"), "acl", "add", "alice", "describe", "cluster", "--yes")
         assert [setting("tuned", id, "aws.s3.directory") for id in (1, 2)] == [f"{HOME}/first"] * 2
 
         write_private(file, f"aws.s3.directory={HOME}/second\n")
