@@ -26,7 +26,7 @@ use crate::error::Error;
 use crate::output::{Progress, Summary};
 use crate::terminal::DryRun;
 use crate::text::visible;
-use crate::timestamp::{now_ms, signed_moment};
+use crate::timestamp::{moment, now_ms};
 
 const READ_BYTES: usize = 64 << 10;
 const MAX_QUEUED_FRAGMENTS: usize = 1;
@@ -50,7 +50,7 @@ pub struct Put {
     retention_hours: u32,
 
     /// The producer's time at the start of the media [default: now]
-    #[arg(long, value_name = "TIME", value_parser = signed_moment)]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
     start: Option<i64>,
 
     #[command(flatten)]

@@ -14,13 +14,8 @@ pub fn now_ms() -> i64 {
 
 /// Parses `2026-01-31T12:00:00Z`, a date (midnight UTC), `@` with epoch milliseconds, or an age such as `2h`. Returns
 /// epoch milliseconds.
-pub fn signed_moment(text: &str) -> Result<i64, String> {
-    read(text, now_ms())
-}
-
-/// As [`signed_moment`], for a search. At least 0, because ListOffsets gives negative times other meanings.
 pub fn moment(text: &str) -> Result<i64, String> {
-    signed_moment(text).map(|ms| ms.max(0))
+    read(text, now_ms())
 }
 
 /// Formats epoch milliseconds.
@@ -50,13 +45,6 @@ fn read(text: &str, now: i64) -> Result<i64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn no_time_is_a_special_value_of_list_offsets() {
-        for text in ["@-1", "@-3", "1969-12-31T23:59:59.999Z"] {
-            assert_eq!(moment(text), Ok(0), "{text}");
-        }
-    }
 
     #[test]
     fn parses_every_time_format() {

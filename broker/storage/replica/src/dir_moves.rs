@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64};
-use std::time::{Duration, Instant};
 
 use millrace_log::{LogDir, PartitionKey};
 use parking_lot::Mutex;
@@ -13,25 +12,29 @@ use crate::partition::Partition;
 
 /// Maximum concurrent copies between directories.
 pub(crate) const MAX_COPIES: usize = 2;
-const RETRY_PAUSE: Duration = Duration::from_secs(60);
+/// The rounds of a drain that pass over a damaged partition, whose move fails each time.
+const SKIPPED_ROUNDS: u32 = 60;
 
 /// The running and queued moves.
 pub(crate) struct Moves {
     pub permits: Arc<Semaphore>,
     pub running: Mutex<BTreeMap<PartitionKey, Arc<Move>>>,
-    /// When a partition's last move failed.
-    failed: Mutex<BTreeMap<PartitionKey, Instant>>,
+    /// The rounds that are left to skip.
+    failed: Mutex<BTreeMap<PartitionKey, u32>>,
 }
 
 impl Moves {
     pub fn record_failure(&self, key: PartitionKey) {
-        self.failed.lock().insert(key, Instant::now());
+        self.failed.lock().insert(key, SKIPPED_ROUNDS);
     }
 
-    /// The partitions that a drain passes over for now, because a damaged one fails each time.
-    pub fn recently_failed(&self) -> BTreeSet<PartitionKey> {
+    /// Counts a round of a drain, and returns the partitions that it passes over.
+    pub fn begin_round(&self) -> BTreeSet<PartitionKey> {
         let mut failed = self.failed.lock();
-        failed.retain(|_, at| at.elapsed() < RETRY_PAUSE);
+        failed.retain(|_, left| {
+            *left -= 1;
+            *left > 0
+        });
         failed.keys().copied().collect()
     }
 }

@@ -171,7 +171,7 @@ impl ReplicaManager {
 
         // A failed replica stays, because its copy would appear healthy.
         let drained = self.partitions().into_iter().filter(|p| p.log_dir().is_drained() && p.failure().is_none());
-        let failed = self.moves().recently_failed();
+        let failed = self.moves().begin_round();
         let must_move = drained.filter(|p| !running.contains_key(&p.key()) && !failed.contains(&p.key()));
         let mut moves = Vec::new();
         let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());

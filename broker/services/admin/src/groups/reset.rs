@@ -202,7 +202,7 @@ impl Target {
         let begins = client.list_all_offsets(metadata, wanted, EARLIEST).await?;
         let ends = client.list_all_offsets(metadata, wanted, LATEST).await?;
         let at_time = match self {
-            Target::Time(time) => client.list_all_offsets(metadata, wanted, *time).await?,
+            Target::Time(time) => client.list_all_offsets(metadata, wanted, (*time).max(0)).await?,
             _ => Offsets::new(),
         };
         let mut targets = BTreeMap::new();

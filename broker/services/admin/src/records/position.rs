@@ -30,7 +30,10 @@ impl FromStr for Position {
             "end" | "latest" => Ok(Position::End),
             _ => match text.parse::<i64>() {
                 Ok(offset) if offset >= 0 => Ok(Position::Offset(offset)),
-                _ => moment(text).map(Position::Time).map_err(|why| format!("{why}, or begin, end or an offset")),
+                // ListOffsets gives negative times other meanings.
+                _ => moment(text)
+                    .map(|ms| Position::Time(ms.max(0)))
+                    .map_err(|why| format!("{why}, or begin, end or an offset")),
             },
         }
     }
@@ -117,6 +120,9 @@ mod tests {
         let before = now_ms();
         assert!(matches!(read("10m"), Ok(Position::Time(at)) if (before..=now_ms()).contains(&(at + 600_000))));
         assert_eq!(read("1970-01-02"), Ok(Position::Time(86_400_000)));
+        for negative in ["@-1", "@-3", "1969-12-31T23:59:59.999Z"] {
+            assert_eq!(read(negative), Ok(Position::Time(0)), "{negative}");
+        }
         assert!(["-1", "soon", "5x", "m", "2026-02-31"].iter().all(|text| read(text).is_err()));
     }
 

@@ -36,12 +36,6 @@ pub struct RebuiltLog<'a> {
 }
 
 impl Rebuild {
-    /// Whether a link continues the log.
-    #[doc(hidden)]
-    pub fn is_copy(&self) -> bool {
-        self.partition.is_link_copy()
-    }
-
     /// Whether someone else ends the transactions that are open at the end of the uploaded records.
     pub fn has_marker_writer(&self) -> bool {
         self.partition.has_marker_writer(&self.head)
