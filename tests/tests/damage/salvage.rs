@@ -146,3 +146,23 @@ fn a_repaired_log_that_has_led_is_not_truncated_at_its_gap() -> Result<()> {
     succeed(&cluster, &["leader", "elect", histories::TOPIC, "--unclean", "--yes"])?;
     histories::wait_for_keys(&mut cluster, &["first", "twice", "later"])
 }
+
+#[test]
+fn a_repaired_log_leads_although_it_predates_an_unclean_election() -> Result<()> {
+    let mut cluster = histories::start(&split_plan(), &[1, 2], "delete", "1")?;
+    let elect = ["leader", "elect", histories::TOPIC, "--unclean", "--yes"];
+    histories::put(&cluster, &[("kept", Some("1"))])?;
+    cluster.stop(1)?;
+    cluster.stop(2)?;
+    cluster.start_node(1)?;
+    succeed(&cluster, &elect)?;
+    cluster.start_node(2)?;
+    histories::wait_for_isr(&mut cluster, &[1, 2])?;
+
+    cluster.stop(1)?;
+    cluster.stop(2)?;
+    fs::remove_file(cluster.spec(1).data_dir().join("store/db/CURRENT"))?;
+    repair_and_start(&mut cluster)?;
+    succeed(&cluster, &elect)?;
+    histories::wait_for_keys(&mut cluster, &["kept"])
+}

@@ -8,7 +8,7 @@ use millrace_controller::ControllerLink;
 use millrace_core::storage::layout::{self, STORE};
 use millrace_log::LogDerive;
 use millrace_metadata::{DirId, Image};
-use millrace_replica::{DirSetup, rank_returned_logs, unreported_moves};
+use millrace_replica::{DirSetup, keep_overtaken_logs, rank_returned_logs, unreported_moves};
 use millrace_store::{
     CappedIo, DiskIo, Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store,
 };
@@ -164,8 +164,22 @@ async fn reconcile_dirs(
         tracing::info!(%id, "a directory of the last run is not in log.dirs, or was emptied; its replicas count as lost");
     }
 
-    let ranked = tokio::task::block_in_place(|| rank_returned_logs(&image, config.node_id, &opened));
+    let ranked = tokio::task::block_in_place(|| {
+        keep_overtaken_logs(&image, config.node_id, &opened, &returned_dirs(&image, dirs, config))?;
+        rank_returned_logs(&image, config.node_id, &opened)
+    });
     ranked.map(|()| image).map_err(|error| StartError::part("data directories", error))
+}
+
+/// Those that were not part of the last run. A repair only changes a directory's id.
+fn returned_dirs(image: &Image, dirs: &[DataDir], config: &BrokerConfig) -> Vec<DirId> {
+    let Some(broker) = image.broker(config.node_id).filter(|broker| !broker.dirs.is_empty()) else { return Vec::new() };
+    let was_present = |dir: &&DataDir| {
+        let former = layout::former_ids(&dir.config_dir.path);
+        broker.dirs.iter().any(|id| *id == dir.id || former.contains(&id.to_string()))
+    };
+
+    dirs.iter().filter(|dir| !was_present(dir)).map(|dir| dir.id).collect()
 }
 
 /// Treats stores that are older than the broker's last registration as damaged, and returns their directories.

@@ -78,7 +78,7 @@ pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};
 pub use read::{FetchData, FetchSpec, Isolation, Reader};
 pub use remote_log::{RemoteBatches, RemoteError, RemoteLog, RemoteRead, TimeQuery};
 pub use repair::{DamagedExtent, RepairAttempt, RepairFetch, Repairs};
-pub use returned_dirs::rank_returned_logs;
+pub use returned_dirs::{keep_overtaken_logs, rank_returned_logs};
 pub use shared::ReplicationSettings;
 pub use stale_leaders::StaleLeaders;
 pub use state::{PartitionState, Writer};

@@ -74,30 +74,47 @@ fn epoch_at(log: &dyn Plog, offset: i64) -> Option<i32> {
     Some(log.index(offset, 1).ok()?.first()?.leader_epoch)
 }
 
-/// Gives the highest generation to the log that the replica continues with, and sets aside any other that may be a last
-/// copy. `image` must precede this run's registration. Blocks on disk.
-pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn LogStore)]) -> Result<(), StoreError> {
-    let registered = image.broker(node).map_or(&[][..], |broker| &broker.dirs);
-    if opened.iter().all(|(dir, _)| registered.contains(dir)) {
+/// Sets aside a partition's only log if it is in one of the `returned` directories, and another broker has continued
+/// after an unclean election. Mounting a disk hides the directory with the newer log. Blocks on disk.
+pub fn keep_overtaken_logs(
+    image: &Image,
+    node: NodeId,
+    opened: &[(DirId, &dyn LogStore)],
+    returned: &[DirId],
+) -> Result<(), StoreError> {
+    if returned.is_empty() {
         return Ok(());
     }
 
     let stored = stored_logs(opened);
     let mut keys = BTreeSet::from_iter(stored.keys().copied());
+    for (key, logs) in stored {
+        // Without a leader, the partition may still need this log.
+        if let ([only], Some(partition)) = (&logs[..], image.partition_by_id(key))
+            && returned.contains(&only.dir)
+            && partition.has_leader()
+            && partition.leader != node
+            && only.last_epoch()?.is_some_and(|epoch| epoch < partition.unclean_epoch())
+        {
+            only.set_aside(key, &mut keys, image.topic_name(&key.0))?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives the highest generation to the log that the replica continues with, and sets aside any other that may be a last
+/// copy. `image` must precede this run's registration. Blocks on disk.
+pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn LogStore)]) -> Result<(), StoreError> {
+    if opened.len() < 2 {
+        return Ok(());
+    }
+
+    let registered = image.broker(node).map_or(&[][..], |broker| &broker.dirs);
+    let stored = stored_logs(opened);
+    let mut keys = BTreeSet::from_iter(stored.keys().copied());
     for (key, mut logs) in stored {
         let partition = image.partition_by_id(key);
         let topic = image.topic_name(&key.0);
-
-        // Mounting its disk has hidden the directory with the newer log.
-        if let ([only], Some(partition)) = (&logs[..], partition)
-            && !registered.is_empty()
-            && !registered.contains(&only.dir)
-            && partition.is_complete_without(node)
-            && only.last_epoch()?.is_some_and(|epoch| epoch < partition.unclean_epoch())
-        {
-            only.set_aside(key, &mut keys, topic)?;
-            continue;
-        }
 
         // A crash during a move leaves two logs in registered directories.
         let is_ordered =
