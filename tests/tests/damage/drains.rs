@@ -33,13 +33,14 @@ fn damaged_partitions_do_not_keep_the_intact_ones_in_a_drained_directory() -> Re
 
     succeed(&cluster, &["broker", "drain", "1", "--directory", &first, "--no-wait"])?;
     let intact = format!("topic=t partition={DAMAGED} ");
-    cluster.wait("the intact partition's move", TIMEOUT, |cluster| {
+    let failures = cluster.wait("an attempt at every partition", TIMEOUT, |cluster| {
         let log = cluster.log_text(1);
-        Ok(log.lines().any(|line| line.contains("moved to another") && line.contains(&intact)).then_some(()))
+        let has_moved = log.lines().any(|line| line.contains("moved to another") && line.contains(&intact));
+        let failures = log.matches("the move to another log directory failed").count();
+        Ok((has_moved && failures >= DAMAGED as usize).then_some(failures))
     })?;
 
-    let failures = cluster.log_text(1).matches("the move to another log directory failed").count();
-    assert!((DAMAGED as usize..DAMAGED as usize * 2).contains(&failures), "{failures}");
+    assert!(failures < DAMAGED as usize * 2, "{failures}");
     Ok(())
 }
 

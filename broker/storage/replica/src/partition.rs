@@ -55,8 +55,6 @@ pub struct Partition {
     leader_epoch: AtomicI32,
     /// The first epoch of this broker's uninterrupted leadership. The epoch can also increase without a leader change.
     led_since: AtomicI32,
-    /// The leader epoch for which this log has every marker that the bucket can supply.
-    pub(crate) marked_epoch: AtomicI32,
     /// Read-locked by appends and truncations, so that the role cannot change during them.
     state: RwLock<PartitionState>,
     observer: ArcSwap<LogObserver>,
@@ -114,7 +112,6 @@ impl Partition {
             needs_confirmation: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(-1),
             led_since: AtomicI32::new(-1),
-            marked_epoch: AtomicI32::new(-1),
             state: RwLock::new(PartitionState::none()),
             shared: open.shared,
             checkpointed: AtomicI64::new(-1),

@@ -62,6 +62,8 @@ pub(crate) struct PendingWork {
     pub uploads: Mutex<UploadState>,
     /// The replicas that cannot continue without the bucket, and in which leader epoch. They do not fetch meanwhile.
     pub rebuilds: Mutex<BTreeMap<PartitionKey, i32>>,
+    /// The leader epochs in which a log has got every marker that the bucket can supply.
+    pub marked: Mutex<BTreeMap<PartitionKey, i32>>,
     pub rebuild_requested: Notify,
     /// A replica has begun to lead although the metadata has not changed.
     pub leader_rebuilt: Notify,

@@ -4,7 +4,6 @@
 //! an unclean election or a restore, and serves nothing meanwhile, so that the history in the bucket stays linear.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use millrace_log::{Origin, PartitionLog, RemoteState, Replacement};
@@ -207,7 +206,7 @@ impl ReplicaManager {
         let missing: Vec<Marker> = outcomes.collect();
 
         rebuild.append_markers(&missing, now_ms)?;
-        partition.marked_epoch.store(*leader_epoch, Ordering::Release);
+        self.shared().pending.marked.lock().insert(partition.key(), *leader_epoch);
         tracing::warn!(topic = %partition.topic(), partition = partition.index(), count = missing.len(), "the leader lacked markers of uploaded transactions, and has written them again");
         self.end_rebuild(partition, *leader_epoch);
         Ok(true)
