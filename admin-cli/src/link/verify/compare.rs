@@ -130,8 +130,14 @@ impl Comparison {
         }
 
         self.observe(side, entry);
-        // A cleaner removes a record without a key.
-        let Some(key) = entry.key_hash() else { return };
+        let Some(key) = entry.key_hash() else {
+            // A cleaner removes a record without a key, but only a compacted copy shows that the source has one.
+            if self.compacted != Compacted::Both && !matches!(entry.kind, Kind::Marker { .. }) {
+                self.outcome.add_missing(offset, side);
+            }
+            return;
+        };
+
         match entry.kind {
             Kind::Marker { .. } => {}
             Kind::Plain => _ = self.unexplained.insert((side, key), entry.write()),
@@ -233,6 +239,19 @@ mod tests {
             comparison.both(&put(2, "a"), &put(2, "a"));
 
             assert_eq!(comparison.finish(0).examples, expected);
+        }
+    }
+
+    #[test]
+    fn a_missing_record_without_a_key_is_a_difference_unless_both_sides_are_compacted() {
+        let record = OwnedRecord { value: Some("v".into()), ..Default::default() };
+        let keyless = Entry { record, kind: Kind::Plain };
+
+        for (compacted, differences) in [(Compacted::Both, 0), (Compacted::Source, 1), (Compacted::Neither, 1)] {
+            let mut comparison = Comparison::new(compacted);
+            comparison.only(Side::Copy, &keyless);
+
+            assert_eq!(comparison.finish(0).differences, differences, "{compacted:?}");
         }
     }
 
