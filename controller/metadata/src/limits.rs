@@ -76,12 +76,12 @@ pub const LINK_ACLS_MAX: usize = 10_000;
 /// The deleted topics that one link remembers.
 pub const LINK_DELETED_TOPICS_MAX: usize = 10_000;
 
-/// The least number of leader epochs that a partition skips when the cluster goes back in time.
+/// The least number of leader epochs that a partition skips in its first rollback, and in any with a wrong clock.
 pub const ROLLBACK_EPOCH_GAP: i32 = 10_000;
 
-/// Whether a rollback may lie between two leader epochs of a partition.
-pub fn spans_rollback(earlier_epoch: i32, later_epoch: i32) -> bool {
-    later_epoch.saturating_sub(earlier_epoch) >= ROLLBACK_EPOCH_GAP
+/// Whether a partition in this leader epoch may ever have been rolled back.
+pub fn follows_rollback(leader_epoch: i32) -> bool {
+    leader_epoch >= ROLLBACK_EPOCH_GAP
 }
 
 #[doc(hidden)]

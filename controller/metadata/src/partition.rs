@@ -3,6 +3,7 @@
 use smallvec_1::SmallVec;
 
 use crate::ids::{DirId, NO_NODE, NodeId};
+use crate::limits::ROLLBACK_EPOCH_GAP;
 use crate::nodes::Nodes;
 
 /// The directories of a partition's replicas, parallel to its replicas.
@@ -32,6 +33,8 @@ pub struct PartitionImage {
     pub clean_epochs: u16,
     /// Those that do not fit into `clean_epochs`.
     pub further_clean_epochs: u32,
+    /// The leader epoch to which the last rollback skipped, or 0; see [`PartitionImage::history_start`].
+    pub rollback_epoch: i32,
 }
 
 impl PartitionImage {
@@ -72,6 +75,15 @@ impl PartitionImage {
         self.further_clean_epochs = since - u32::from(self.clean_epochs);
     }
 
+    /// A rollback may lie between any lower leader epoch and the current one.
+    pub fn history_start(&self) -> i32 {
+        match self.rollback_epoch {
+            // Only the gap shows a rollback by release 0.3.0.
+            0 => self.leader_epoch.saturating_sub(ROLLBACK_EPOCH_GAP - 1),
+            epoch => epoch,
+        }
+    }
+
     /// Continues at a higher leader epoch, with no unclean election in between.
     pub fn skip_to_epoch(&mut self, leader_epoch: i32) {
         let unclean_epoch = self.unclean_epoch();
@@ -84,6 +96,7 @@ impl PartitionImage {
         if later.leader_epoch > self.leader_epoch && later.partition_epoch > self.partition_epoch {
             self.skip_to_epoch(later.leader_epoch);
             self.partition_epoch = later.partition_epoch;
+            self.rollback_epoch = later.rollback_epoch;
         }
     }
 

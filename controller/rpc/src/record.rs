@@ -131,6 +131,7 @@ impl Convert<pb::Partition> for PartitionImage {
             partition_epoch: self.partition_epoch,
             recovering: self.recovering,
             unclean_epoch: (self.clean_epochs > 0).then(|| self.unclean_epoch()),
+            rollback_epoch: self.rollback_epoch,
         }
     }
 
@@ -147,6 +148,7 @@ impl Convert<pb::Partition> for PartitionImage {
             leader_epoch: p.leader_epoch,
             partition_epoch: p.partition_epoch,
             recovering: p.recovering,
+            rollback_epoch: p.rollback_epoch,
             ..PartitionImage::default()
         };
         partition.set_unclean_epoch(p.unclean_epoch.unwrap_or(p.leader_epoch));

@@ -82,6 +82,7 @@ fn partition() -> impl Strategy<Value = PartitionImage> {
             recovering: r,
             clean_epochs: if r { 0 } else { partition_epoch as u16 },
             further_clean_epochs: 0,
+            rollback_epoch: partition_epoch / 2,
         },
     )
 }

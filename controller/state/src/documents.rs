@@ -6,7 +6,7 @@ use millrace_metadata::document::{
     MAPPING_PROGRESS_PREFIX,
 };
 use millrace_metadata::limits::{
-    DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX, DOCUMENTS_RESERVE_BYTES, spans_rollback,
+    DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX, DOCUMENTS_RESERVE_BYTES, follows_rollback,
 };
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId, features, upgrade_epochs};
@@ -103,7 +103,7 @@ pub(crate) fn store_upgrade_epochs(draft: &mut Draft) {
     let owned: Vec<_> = draft.image().topics().filter(|topic| topic.owner.is_some()).cloned().collect();
     for topic in owned {
         for (index, partition) in (0..).zip(topic.partitions.iter()) {
-            if partition.has_leader() && spans_rollback(0, partition.leader_epoch) {
+            if partition.has_leader() && follows_rollback(partition.leader_epoch) {
                 bump_leader_epoch(draft, topic.id, index, partition.leader);
             }
         }

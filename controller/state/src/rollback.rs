@@ -3,8 +3,10 @@
 //! Clients outlive a rollback, so the producer ids and leader epochs of the abandoned history must not be issued again.
 //! No stored counter survives it, least of all if one backup is restored twice. Both therefore follow the wall clock.
 
+use std::time::Duration;
+
 use millrace_metadata::features::{MILLRACE_VERSION, ONE_HISTORY};
-use millrace_metadata::limits::{ROLLBACK_EPOCH_GAP, spans_rollback};
+use millrace_metadata::limits::{ROLLBACK_EPOCH_GAP, follows_rollback};
 use millrace_metadata::{Image, PartitionImage, Record, TopicImage};
 
 use crate::snapshot;
@@ -15,6 +17,9 @@ const ORIGIN_MS: i64 = 1_767_225_600_000;
 const MS_PER_EPOCH: i64 = 500;
 /// The clock reaches this in 2057. The rest of the range is left to elections and gaps.
 const CLOCK_EPOCH_MAX: i64 = 2_000_000_000;
+/// Replaces [`ROLLBACK_EPOCH_GAP`] once the epochs follow the clock, because that gap would put them hours ahead of it,
+/// and a later rollback to an older state would lower them.
+const CLOCK_EPOCH_GAP: i64 = 10;
 
 const PRODUCER_IDS_PER_MS: i64 = 32;
 /// The clock reaches this after 139 years.
@@ -87,17 +92,41 @@ impl Rollback {
 
     /// If the existing `topic` has been rolled back, the abandoned history may have had the `added` partition too.
     pub(crate) fn skip_in_added(self, topic: &TopicImage, added: &mut PartitionImage) {
-        if topic.partitions.first().is_some_and(|first| spans_rollback(0, first.leader_epoch)) {
+        if topic.partitions.first().is_some_and(|first| follows_rollback(first.leader_epoch)) {
             self.skip_epochs(added);
         }
     }
 
+    /// How long the clock takes to reach the epochs that this rollback has put into `records`: at most 10 s, because a
+    /// wrong clock is not waited for. If no client learns them sooner, every later rollback raises them.
+    pub fn delay(self, records: &[Record]) -> Duration {
+        let mut longest = 0;
+        for record in records {
+            let Record::Partition { partition, .. } = record else { continue };
+            let lead = i64::from(partition.leader_epoch) - self.clock_epoch();
+            if lead <= 2 * CLOCK_EPOCH_GAP {
+                longest = longest.max(lead);
+            }
+        }
+        Duration::from_millis((longest * MS_PER_EPOCH).cast_unsigned())
+    }
+
+    fn clock_epoch(self) -> i64 {
+        self.wall_ms.saturating_sub(ORIGIN_MS) / MS_PER_EPOCH
+    }
+
     fn skip_epochs(self, partition: &mut PartitionImage) {
-        let by_clock = self.wall_ms.saturating_sub(ORIGIN_MS) / MS_PER_EPOCH;
-        let by_gap = after_gap(partition.leader_epoch.into(), ROLLBACK_EPOCH_GAP.into(), by_clock);
+        let last = i64::from(partition.leader_epoch);
+        let by_clock = self.clock_epoch();
+        let follows_clock =
+            partition.rollback_epoch > 0 && (last - CLOCK_EPOCH_GAP..=CLOCK_EPOCH_MAX).contains(&by_clock);
+        let gap = if follows_clock { CLOCK_EPOCH_GAP } else { ROLLBACK_EPOCH_GAP.into() };
+
+        let by_gap = after_gap(last, gap, by_clock);
         let epoch = if by_clock <= CLOCK_EPOCH_MAX { by_gap.max(by_clock) } else { by_gap };
 
         partition.skip_to_epoch(i32::try_from(epoch).unwrap_or(i32::MAX));
+        partition.rollback_epoch = partition.leader_epoch;
         partition.partition_epoch = partition.partition_epoch.saturating_add(ROLLBACK_EPOCH_GAP);
     }
 }

@@ -167,6 +167,10 @@ impl CoordinatorLog for InternalLog {
         self.partition(partition).is_ok_and(|partition| !partition.is_leader() || partition.has_min_isr())
     }
 
+    fn history_start(&self, partition: i32) -> Result<i32, LogError> {
+        Ok(self.partition(partition)?.history_start())
+    }
+
     fn committed(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<(), LogError>> {
         let committed = self.partition(partition).map(|p| p.committed(offset - 1, FOREVER));
         async move { committed?.await.map_err(commit_error) }.boxed()

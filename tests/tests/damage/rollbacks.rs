@@ -18,7 +18,7 @@ use crate::compaction::read_committed;
 use crate::link_kafka::writer::Writer;
 
 const TOPIC: &str = "t";
-/// A rollback skips at least this many leader epochs.
+/// The first rollback skips at least this many leader epochs.
 pub const SKIPPED_EPOCHS: i32 = 10_000;
 /// A restore allows for two elections per second since the one before it.
 const ELECTIONS_OF_A_HISTORY: Duration = Duration::from_secs(3);
@@ -140,6 +140,51 @@ fn the_copied_directory_of_a_single_node_is_put_back_twice() -> Result<()> {
     clients_lose_nothing(1, Method::CopiedDirectories, 2)
 }
 
+/// The second restore is of a state whose epochs have only just followed the clock. The third is of the first state again.
+fn a_repeated_rollback_is_undone(method: Method) -> Result<()> {
+    let mut cluster = Cluster::start(&plan(1)?)?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 0..1)?;
+    save(&mut cluster, method)?;
+    restore(&mut cluster, method)?;
+
+    let saved = scratch(&cluster, 1, "saved");
+    let first = scratch(&cluster, 1, "first");
+    std::fs::rename(&saved, &first)?;
+    save(&mut cluster, method)?;
+
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", cluster.bootstrap()).set("reconnect.backoff.max.ms", "100");
+    config.set("group.id", "group").set("auto.offset.reset", "earliest").set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = config.create()?;
+    let mut assignment = TopicPartitionList::new();
+    assignment.add_partition_offset(TOPIC, 0, Offset::Offset(1))?;
+    consumer.assign(&assignment)?;
+
+    restore(&mut cluster, method)?;
+    let restored = Instant::now();
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 10..15)?;
+    expect_next(&mut cluster, &consumer, 10..15)?;
+    let abandoned_epoch = cluster.leaders(TOPIC)?[0].leader_epoch;
+    cluster.wait("the clock", TIMEOUT, |_| Ok((restored.elapsed() >= ELECTIONS_OF_A_HISTORY).then_some(())))?;
+
+    replace_dir(&first, &saved)?;
+    restore(&mut cluster, method)?;
+    assert!(cluster.leaders(TOPIC)?[0].leader_epoch > abandoned_epoch);
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 20..30)?;
+    expect_next(&mut cluster, &consumer, 20..30)
+}
+
+#[test]
+fn an_older_backup_is_restored_after_a_backup_of_the_restored_cluster() -> Result<()> {
+    a_repeated_rollback_is_undone(Method::Backup)
+}
+
+#[test]
+fn an_older_copy_is_put_back_after_a_copy_of_the_restored_cluster() -> Result<()> {
+    a_repeated_rollback_is_undone(Method::CopiedDirectories)
+}
+
 #[test]
 fn a_copy_is_put_back_onto_the_existing_files() -> Result<()> {
     clients_lose_nothing(1, Method::Rsync, 1)
@@ -257,8 +302,24 @@ fn wait_for_record(cluster: &mut Cluster, consumer: &BaseConsumer, value: &str) 
 
 #[test]
 fn no_transaction_commits_across_a_restore() -> Result<()> {
+    no_transaction_commits(|_| Ok(()))
+}
+
+/// The second restore skips only a few leader epochs.
+#[test]
+fn no_transaction_commits_across_a_restore_that_follows_another() -> Result<()> {
+    no_transaction_commits(|cluster| {
+        save(cluster, Method::Backup)?;
+        restore(cluster, Method::Backup)?;
+        Ok(std::fs::remove_dir_all(scratch(cluster, 1, "saved"))?)
+    })
+}
+
+fn no_transaction_commits(prepare: fn(&mut Cluster) -> Result<()>) -> Result<()> {
     let mut cluster = Cluster::start(&plan(1)?.set("transaction.state.log.num.partitions", "1"))?;
     cluster.create_topic(TOPIC, 2, 1, &[])?;
+    prepare(&mut cluster)?;
+
     let open = Writer::transactional(&cluster, "open")?;
     let idle = Writer::transactional(&cluster, "idle")?;
     idle.write(TOPIC, 0, 0..1)?;

@@ -34,8 +34,8 @@ pub trait StateMachine: Send + Sized + 'static {
     /// Applies a record while loading. After an error the runtime reports the record and continues with the next.
     fn replay(&mut self, record: ReplayRecord, now: Now) -> Result<(), Self::ReplayError>;
 
-    /// Announces the leader epoch of the records that are replayed next.
-    fn replay_epoch(&mut self, _leader_epoch: i32) {}
+    /// Announces whether the records that are replayed next are from before a rollback of the cluster.
+    fn replay_history(&mut self, _predates_rollback: bool) {}
 
     /// Applies a transaction marker while loading. It ends the transaction of the earlier records with its producer id.
     fn replay_marker(&mut self, _marker: Marker) {}

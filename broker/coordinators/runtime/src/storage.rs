@@ -23,6 +23,11 @@ pub trait CoordinatorLog: Send + Sync + 'static {
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>>;
 
     fn bounds(&self, partition: i32) -> Result<Bounds, LogError>;
+
+    /// The records of lower leader epochs are from before a rollback of the cluster.
+    fn history_start(&self, _partition: i32) -> Result<i32, LogError> {
+        Ok(i32::MIN)
+    }
 }
 
 /// The log start offset, log end offset and size of a partition.

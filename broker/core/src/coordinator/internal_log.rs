@@ -104,6 +104,10 @@ impl CoordinatorLog for InternalLog {
             bytes: partition.size_bytes(),
         })
     }
+
+    fn history_start(&self, partition: i32) -> Result<i32, LogError> {
+        Ok(self.partition(partition)?.history_start())
+    }
 }
 
 fn append_error(error: &AppendError) -> LogError {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::BytesMut;
 use millrace_log::{Incoming, LeaderAppend, LogDir, Origin, PartitionKey, PartitionLog, Producer};
-use millrace_metadata::limits::spans_rollback;
 use millrace_metadata::{DirId, NodeId, TopicId};
 use millrace_store::{KvBatch, StoreError};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -169,7 +168,7 @@ impl Partition {
         self.log.set_out_of_sync(role == Role::Following && !next.isr.contains(&self.shared.node_id));
         if next.isr.contains(&self.shared.node_id) && self.shared.may_lead() {
             self.was_in_sync.store(true, Ordering::Relaxed);
-        } else if spans_rollback(state.leader_epoch, next.leader_epoch) {
+        } else if state.leader_epoch < self.history_start() {
             self.was_in_sync.store(false, Ordering::Relaxed);
         }
         *state = next;

@@ -529,6 +529,11 @@ impl Partition {
         self.locked_state().unclean_epoch
     }
 
+    /// A rollback may lie between any lower leader epoch and the current one.
+    pub fn history_start(&self) -> i32 {
+        self.shared().image().partition_by_id(self.key()).map_or(i32::MIN, |known| known.history_start())
+    }
+
     /// The epochs of this log and that of its leader, ascending.
     pub async fn epoch_starts(&self) -> Result<Vec<EpochStart>, ReadError> {
         self.read_led_epochs(-1, |log| log.epoch_starts()).await

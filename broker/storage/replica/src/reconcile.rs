@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millrace_log::manager::{NoopObserver, Slot};
 use millrace_log::{LogManager, PartitionKey};
-use millrace_metadata::limits::spans_rollback;
+use millrace_metadata::limits::follows_rollback;
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicId};
 
 /// Deletes the logs of deleted topics and reassigned replicas. Returns the logs that are not in the metadata. They are
@@ -16,7 +16,7 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
     for (key, slot) in logs.slots() {
         match image.partition_by_id(key) {
             Some(known) if known.replicas.contains(&node) => {}
-            Some(known) if predates_rollback(logs, &slot, known.leader_epoch) => unknown.push(key),
+            Some(known) if predates_rollback(logs, &slot, known) => unknown.push(key),
             None if !deleted.contains(&key.0) && !logs.is_empty(&slot) => unknown.push(key),
             Some(_) | None => {
                 tracing::info!(topic = %key.0, partition = key.1, "deleting the log of a deleted or reassigned partition");
@@ -29,13 +29,13 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
 }
 
 /// Whether a rollback, and not a reassignment, may have taken this log from its broker.
-fn predates_rollback(logs: &LogManager, slot: &Slot, leader_epoch: i32) -> bool {
-    if !spans_rollback(0, leader_epoch) || logs.is_empty(slot) {
+fn predates_rollback(logs: &LogManager, slot: &Slot, known: &PartitionImage) -> bool {
+    if !follows_rollback(known.leader_epoch) || logs.is_empty(slot) {
         return false;
     }
 
     let last = logs.open_log(slot, Arc::default(), Arc::new(NoopObserver)).and_then(|log| log.end_and_last_epoch());
-    last.ok().is_none_or(|(_, last_epoch)| spans_rollback(last_epoch, leader_epoch))
+    last.ok().is_none_or(|(_, last_epoch)| last_epoch < known.history_start())
 }
 
 /// Of the `removed` topics, those that the metadata has lost instead of deleting them.
@@ -51,5 +51,5 @@ pub(crate) fn forgotten_topics(image: &Image, removed: &[TopicId]) -> BTreeSet<T
 
 /// Whether a reassignment has removed a replica of the partition that was `before` and is `now`.
 pub(crate) fn is_reassigned(before: Option<&PartitionImage>, now: Option<&PartitionImage>) -> bool {
-    before.zip(now).is_some_and(|(before, now)| !spans_rollback(before.leader_epoch, now.leader_epoch))
+    before.zip(now).is_some_and(|(before, now)| before.leader_epoch >= now.history_start())
 }

@@ -90,6 +90,10 @@ impl Controller {
         for record in restored.iter_mut().flatten() {
             rollback.skip(record);
         }
+        if let Some(records) = &restored {
+            tokio::time::sleep(rollback.delay(records)).await;
+        }
+
         let first = restored.unwrap_or_else(|| initial_records(&opened.identity, &options));
         let (controller, fatal_error) = Controller::assemble(opened, options, closable).await?;
 

@@ -186,6 +186,8 @@ impl DecisionLoop {
         let rollback = Rollback::new(&image.cluster_id, (self.wall_clock)());
         let mut records = Vec::from_iter(image.topics().flat_map(|topic| rollback.records(image, topic)));
         tracing::info!(partitions = records.len(), "the metadata log is a copy; skipping leader epochs");
+        tokio::time::sleep(rollback.delay(&records)).await;
+
         if let Some(mut claim) = image.tiering().claim() {
             claim.is_rolled_back = true;
             records.insert(0, Record::BucketClaim(Box::new(claim)));

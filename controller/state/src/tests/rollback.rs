@@ -53,6 +53,32 @@ fn each_restore_of_one_backup_gets_its_own_identifiers_whatever_the_clock_says()
 }
 
 #[test]
+fn any_sequence_of_rollbacks_raises_the_epoch_and_shows_in_the_metadata() {
+    for pause_ms in [1_000, 4_000, MINUTE_MS, 80 * MINUTE_MS, 200 * MINUTE_MS] {
+        // Each digit chooses the state that is restored, of the first and those that the earlier digits have made.
+        for choices in [[0, 1, 0, 0], [0, 1, 2, 0], [0, 1, 1, 2], [0, 0, 2, 1], [0, 1, 2, 3]] {
+            let mut cluster = Cluster::of(1);
+            cluster.assigned("a", &[1]);
+            let mut backups = vec![cluster.image.clone()];
+            let mut wall_ms = NOW_MS;
+
+            for choice in choices {
+                let abandoned = cluster.partition("a").leader_epoch;
+                let rollback = Rollback::new("cluster", wall_ms);
+                let backup = &backups[choice];
+                let delay = rollback.delay(&rollback.records(backup, backup.topic("a").unwrap()));
+                cluster.image = rollback.image(backup);
+
+                assert!(cluster.partition("a").history_start() > abandoned, "{pause_ms} {choices:?}");
+                assert!(delay.as_secs() <= if pause_ms < MINUTE_MS { 10 } else { 0 });
+                backups.push(cluster.image.clone());
+                wall_ms += pause_ms + delay.as_millis() as i64;
+            }
+        }
+    }
+}
+
+#[test]
 fn a_skip_is_no_unclean_election_and_hides_none() {
     let mut cluster = Cluster::of(2);
     cluster.assigned("a", &[1, 2]);

@@ -60,8 +60,8 @@ impl StateMachine for GroupShard {
         }
     }
 
-    fn replay_epoch(&mut self, leader_epoch: i32) {
-        Shard::replay_epoch(self, leader_epoch);
+    fn replay_history(&mut self, predates_rollback: bool) {
+        Shard::replay_history(self, predates_rollback);
     }
 
     fn replay_marker(&mut self, marker: Marker) {

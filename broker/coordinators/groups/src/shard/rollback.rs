@@ -3,7 +3,7 @@
 
 use millrace_coordinator::Now;
 use millrace_metadata::ErrorCode;
-use millrace_metadata::limits::spans_rollback;
+use millrace_metadata::limits::follows_rollback;
 
 use super::{Group, Shard};
 use crate::config::MAX_STRING;
@@ -21,16 +21,16 @@ impl<W: Waiters> Shard<W> {
         Shard { coordinator_epoch, ..self }
     }
 
-    pub(crate) fn replay_epoch(&mut self, leader_epoch: i32) {
-        self.is_rolled_back = spans_rollback(leader_epoch, self.coordinator_epoch);
+    pub(crate) fn replay_history(&mut self, predates_rollback: bool) {
+        self.is_rolled_back = predates_rollback;
     }
 
     /// A member of aiokafka that learns of its removal commits once more, without a generation, as an admin tool does.
     /// An empty group would accept that. Call this for each heartbeat and commit of the classic protocol.
     pub(super) fn check_removed_member(&mut self, id: &str, generation: i32, now: Now) -> Result<(), ErrorCode> {
         // The member may return after the coordinator has moved again, or to a partition without records.
-        let follows_rollback = spans_rollback(0, self.coordinator_epoch);
-        if !follows_rollback || self.groups.get(id).is_some_and(|entry| entry.group.member_count() > 0) {
+        let is_restored = follows_rollback(self.coordinator_epoch);
+        if !is_restored || self.groups.get(id).is_some_and(|entry| entry.group.member_count() > 0) {
             return Ok(());
         }
 
@@ -92,7 +92,7 @@ mod tests {
         for (epoch, refusal) in [(1, Ok(())), (ROLLBACK_EPOCH_GAP, Err(ErrorCode::UnknownMemberId))] {
             let (_sender, images) = tokio::sync::watch::channel(Arc::default());
             let mut shard = Shard::<NoWaiters>::new(Arc::default(), Box::new(|| [0; 16]), images).at_epoch(epoch);
-            shard.replay_epoch(epoch - 1);
+            shard.replay_history(false);
 
             let steps = [
                 ("a", -1, 0, Ok(())),

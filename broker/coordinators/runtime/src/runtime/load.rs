@@ -15,6 +15,7 @@ const COMMIT_RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// Replays the whole partition, waits until it is committed, and activates the state machine.
 pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>) -> Result<(), LogError> {
     let bounds = shared.log.bounds(partition.index)?;
+    let history_start = shared.log.history_start(partition.index)?;
     let config = shared.config.read().clone();
     let mut state = (shared.new_state)(config, partition.epoch);
     let now = shared.now();
@@ -27,7 +28,7 @@ pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>)
             let next = decode(bytes, |offset, entry| match entry {
                 // The first batch may start below the log start offset.
                 _ if offset < bounds.start_offset => {}
-                Entry::LeaderEpoch(epoch) => state.replay_epoch(epoch),
+                Entry::LeaderEpoch(epoch) => state.replay_history(epoch < history_start),
                 Entry::Marker(marker) => state.replay_marker(marker),
                 Entry::Record(record) => {
                     if let Err(error) = state.replay(record, now) {

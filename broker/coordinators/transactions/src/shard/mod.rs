@@ -11,7 +11,6 @@ use millrace_coordinator::{
     DeferredResponse, Event, LogError, Marker, Now, Release, ReplayRecord, RuntimeConfig, StateMachine,
 };
 use millrace_metadata::ErrorCode;
-use millrace_metadata::limits::spans_rollback;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -302,8 +301,8 @@ impl StateMachine for Shard {
         self.settings = settings;
     }
 
-    fn replay_epoch(&mut self, leader_epoch: i32) {
-        self.is_before_rollback = spans_rollback(leader_epoch, self.coordinator_epoch);
+    fn replay_history(&mut self, predates_rollback: bool) {
+        self.is_before_rollback = predates_rollback;
     }
 
     fn replay(&mut self, record: ReplayRecord, _: Now) -> Result<(), DecodeError> {

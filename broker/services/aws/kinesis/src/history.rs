@@ -3,7 +3,7 @@
 use millrace_aws::Timestamp;
 use millrace_client::position::Position;
 use millrace_frontend::cluster::{ClusterError, Route};
-use millrace_metadata::limits::{ROLLBACK_EPOCH_GAP, spans_rollback};
+use millrace_metadata::limits::follows_rollback;
 use millrace_metadata::{ApiError, ErrorCode};
 
 use crate::service::View;
@@ -46,9 +46,11 @@ pub fn updated(view: &View) -> Stream {
 
 /// Whether the log below `end` has records from after a restore.
 pub async fn has_grown_since_rollback(route: &Route, end: i64) -> Result<bool, ClusterError> {
-    let Some(epoch) = route.epoch().filter(|epoch| spans_rollback(0, *epoch)) else { return Ok(false) };
+    if !route.epoch().is_some_and(follows_rollback) {
+        return Ok(false);
+    }
 
-    let before = Position { offset: end, epoch: Some(epoch - ROLLBACK_EPOCH_GAP) };
+    let before = Position { offset: end, epoch: route.history_start().map(|epoch| epoch - 1) };
     Ok(route.confirm(before).await?.offset < end)
 }
 

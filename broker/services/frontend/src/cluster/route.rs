@@ -189,6 +189,11 @@ impl Route {
         self.topic.partition(self.partition).filter(|_| level >= CONFIRMED_POSITIONS).map(|state| state.leader_epoch)
     }
 
+    /// A rollback may lie between any lower leader epoch and the current one.
+    pub fn history_start(&self) -> Option<i32> {
+        self.topic.partition(self.partition).map(|state| state.history_start())
+    }
+
     /// The leader epoch of the positions from before their feature level.
     pub fn upgrade_epoch(&self) -> Option<i32> {
         upgrade_epochs::find(&self.leaders.host.images().borrow(), self.topic.id, self.partition)

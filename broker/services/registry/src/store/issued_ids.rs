@@ -5,7 +5,7 @@ use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::{ABSENT, REGISTRY_KEY_PREFIX};
 use millrace_metadata::features::{CONFIRMED_POSITIONS, MILLRACE_VERSION};
-use millrace_metadata::limits::spans_rollback;
+use millrace_metadata::limits::ROLLBACK_EPOCH_GAP;
 use millrace_metadata::names::SCHEMAS;
 use serde::{Deserialize, Serialize};
 
@@ -42,9 +42,11 @@ impl IssuedIds {
         }
 
         let raise = |floor: i32, stored_highest: i32, found_highest: i32| {
-            if spans_rollback(self.epoch, epoch) {
+            if self.epoch < leadership.history_start {
                 // The abandoned history has issued ids that nothing here knows. The epoch has followed the clock.
-                floor.max(stored_highest).max(found_highest).saturating_add(epoch - self.epoch)
+                let skipped = epoch - self.epoch;
+                let gap = if skipped < ROLLBACK_EPOCH_GAP { skipped + ROLLBACK_EPOCH_GAP } else { skipped };
+                floor.max(stored_highest).max(found_highest).saturating_add(gap)
             } else if self.topic != topic || found.sum < self.totals.sum {
                 floor.max(stored_highest)
             } else {
@@ -124,13 +126,18 @@ mod tests {
     use super::*;
     use crate::state::{Entry, State};
 
+    /// A rollback has begun any epoch from 100 on.
+    fn leadership(topic: TopicId, epoch: i32) -> Leadership {
+        Leadership { topic, epoch, history_start: if epoch >= 100 { epoch } else { 0 } }
+    }
+
     #[test]
     fn only_a_loss_or_a_rollback_raises_the_floor() {
         let topic = TopicId::from_random([1; 16]);
         let totals = IdTotals { highest: 9, highest_unshared: 0, sum: 12 };
         let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, offset: 20, ..IssuedIds::default() };
         let floor =
-            |topic, epoch, sum| stored.clone().under(Leadership { topic, epoch }, IdTotals { sum, ..totals }, 20).floor;
+            |topic, epoch, sum| stored.clone().under(leadership(topic, epoch), IdTotals { sum, ..totals }, 20).floor;
 
         assert_eq!(floor(topic, 3, 11), 0, "an append is in flight");
         assert_eq!(floor(topic, 4, 12), 0, "a clean election");
@@ -138,8 +145,9 @@ mod tests {
         assert_eq!(floor(TopicId::from_random([2; 16]), 0, 12), 9, "a new topic");
         assert_eq!(floor(topic, 50_003, 12), 50_009, "a restore");
         assert_eq!(floor(topic, 50_103, 12), 50_109, "the same restore, later");
+        assert_eq!(floor(topic, 103, 12), 10_109, "a restore soon after another");
 
-        let compacted = stored.under(Leadership { topic, epoch: 3 }, IdTotals { highest: 8, sum: 11, ..totals }, 22);
+        let compacted = stored.under(leadership(topic, 3), IdTotals { highest: 8, sum: 11, ..totals }, 22);
         assert_eq!(compacted.floor, 9, "a client's tombstone");
     }
 
@@ -171,7 +179,7 @@ mod tests {
             let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, offset: 20, ..IssuedIds::default() };
 
             let state = with_max_ids(&[(".", found[0]), (".high", found[1])]);
-            let issued = stored.under(Leadership { topic, epoch }, state.id_totals(&[]), 20);
+            let issued = stored.under(leadership(topic, epoch), state.id_totals(&[]), 20);
             let state = state.with_id_floor(issued.id_floor());
             assert_eq!([state.next_id("."), state.next_id(".high")], expected, "{event}");
         }

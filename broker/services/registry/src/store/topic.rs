@@ -16,13 +16,16 @@ const PARTITION: i32 = 0;
 pub struct Leadership {
     pub topic: TopicId,
     pub epoch: i32,
+    /// A rollback may lie between any lower leader epoch and `epoch`.
+    pub history_start: i32,
 }
 
 impl Leadership {
     /// `None` without the topic.
     pub fn of(image: &Image) -> Option<Leadership> {
         let topic = own_topic(image)?;
-        Some(Leadership { topic: topic.id, epoch: topic.partition(PARTITION)?.leader_epoch })
+        let partition = topic.partition(PARTITION)?;
+        Some(Leadership { topic: topic.id, epoch: partition.leader_epoch, history_start: partition.history_start() })
     }
 }
 
