@@ -147,6 +147,47 @@ fn a_repaired_log_that_has_led_is_not_truncated_at_its_gap() -> Result<()> {
     histories::wait_for_keys(&mut cluster, &["first", "twice", "later"])
 }
 
+/// Broker 1 has lost the second of three records. Brokers 1 and 2 were stopped in the order of `stopped`.
+fn repaired(stopped: [i32; 2], policy: &str) -> Result<Cluster> {
+    let mut cluster = histories::start(&split_plan(), &[2, 1], policy, "1")?;
+    for key in ["first", "damaged record", "last"] {
+        histories::put(&cluster, &[(key, Some("1"))])?;
+    }
+    for id in stopped {
+        cluster.stop(id)?;
+    }
+
+    // More than one byte, which the repair could correct.
+    for text in ["amaged record", "ged record", "record\x02"] {
+        flip(&cluster.spec(1).data_dir().join("store/journal"), "seg", text.as_bytes())?;
+    }
+    let report = repair_and_start(&mut cluster)?;
+    ensure!(report.contains("-0: offsets 1-1 are lost"), "{report}");
+    Ok(cluster)
+}
+
+const UNDAMAGED: [(&str, &str); 3] = [("damaged record", "1"), ("first", "1"), ("last", "1")];
+
+#[test]
+fn a_repaired_log_fetches_its_gap_from_an_eligible_replica() -> Result<()> {
+    let mut cluster = repaired([1, 2], "delete")?;
+    cluster.start_node(2)?;
+    histories::expect_everywhere(&mut cluster, &UNDAMAGED)
+}
+
+#[test]
+fn a_repaired_log_fetches_its_gap_from_a_leader_that_is_elected_later() -> Result<()> {
+    for policy in ["delete", "compact"] {
+        let mut cluster = repaired([2, 1], policy)?;
+        cluster.start_node(2)?;
+        succeed(&cluster, &["leader", "elect", histories::TOPIC, "--unclean", "--yes"])?;
+
+        assert_eq!(cluster.leader(histories::TOPIC, 0)?, 2);
+        histories::expect_everywhere(&mut cluster, &UNDAMAGED)?;
+    }
+    Ok(())
+}
+
 #[test]
 fn a_repaired_log_leads_although_it_predates_an_unclean_election() -> Result<()> {
     let mut cluster = histories::start(&split_plan(), &[1, 2], "delete", "1")?;

@@ -257,7 +257,7 @@ impl ReplicaManager {
             for key in reconcile::remove_deleted_logs(self.logs(), image, self.node_id) {
                 self.unknown.keep(self.logs(), key);
             }
-            self.repair_gaps.truncate(self.logs(), image, self.node_id);
+            self.repair_gaps.load(self.logs());
         }
         for topic in &topics {
             self.remove_reassigned(&before, topic);
@@ -516,11 +516,13 @@ impl ReplicaManager {
                 self.leadership_deferred.store(true, Ordering::Release);
                 continue;
             }
-            let is_led = image.leader == self.node_id;
-            if is_led {
-                self.repair_gaps.accept(self.logs(), partition.key());
+
+            if let Err(error) = self.repair_gaps.resolve(&partition, image) {
+                partition.log_dir().fail(&error);
+                continue;
             }
-            if is_led && !partition.prepare_leadership(image, Writer::of(topic)) {
+
+            if image.leader == self.node_id && !partition.prepare_leadership(image, Writer::of(topic)) {
                 self.fetchers.stop(&partition.key());
                 self.shared.pending.request_rebuild(partition.key(), image.leader_epoch);
                 continue;

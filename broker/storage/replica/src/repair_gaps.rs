@@ -1,70 +1,70 @@
-//! An offline repair leaves gaps, which replication would never fill. Where another replica has all committed records,
+//! An offline repair leaves gaps, which replication would never fill. Once another replica has all committed records,
 //! the log is truncated at its first gap and fetched again. A log that leads instead keeps its gaps for good.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_log::manager::NoopObserver;
-use millrace_log::{LogDir, LogManager, PartitionKey, rows};
-use millrace_metadata::{Image, NodeId};
+use millrace_log::{LogManager, PartitionKey, rows};
+use millrace_metadata::PartitionImage;
 use millrace_store::{KvBatch, StoreError};
 use parking_lot::Mutex;
 
-/// The logs that a later start may still truncate.
+use crate::partition::Partition;
+
+/// The first gap of each repaired log that has neither led nor followed yet.
 #[derive(Default)]
-pub(crate) struct RepairGaps(Mutex<BTreeSet<PartitionKey>>);
+pub(crate) struct RepairGaps(Mutex<BTreeMap<PartitionKey, i64>>);
 
 impl RepairGaps {
-    /// Call it before the logs are opened. Blocks on disk.
-    pub fn truncate(&self, logs: &LogManager, image: &Image, node: NodeId) {
+    /// Blocks on disk.
+    pub fn load(&self, logs: &LogManager) {
         for dir in logs.dirs().iter().filter(|dir| !dir.is_offline()) {
-            if let Err(error) = self.truncate_in(dir, logs, image, node) {
-                dir.fail(&error);
-            }
+            let gaps = match dir.rows().and_then(|kv| rows::scan_first_gaps(&*kv)) {
+                Ok(gaps) if gaps.is_empty() => continue,
+                Ok(gaps) => BTreeMap::from_iter(gaps),
+                Err(error) => {
+                    dir.fail(&error);
+                    continue;
+                }
+            };
+
+            let slots = logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir));
+            self.0.lock().extend(slots.filter_map(|(key, slot)| Some((key, *gaps.get(&slot.plog)?))));
         }
     }
 
-    fn truncate_in(&self, dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId) -> Result<(), StoreError> {
-        let kv = dir.rows()?;
-        let gaps: BTreeMap<_, _> = rows::scan_first_gaps(&*kv)?.into_iter().collect();
-        if gaps.is_empty() {
+    /// Call it before the replica takes its role in `known`. This run's registration has removed a repaired directory
+    /// from the ISR and the ELR, so the log is neither fetching nor relied on while it is truncated. Blocks on disk.
+    pub fn resolve(&self, partition: &Partition, known: &PartitionImage) -> Result<(), StoreError> {
+        let Some(gap) = self.0.lock().get(&partition.key()).copied() else { return Ok(()) };
+        let shared = partition.shared();
+        let is_relied_on = known.isr.contains(&shared.node_id) || known.elr.contains(&shared.node_id);
+
+        if !is_relied_on && known.is_complete_without(shared.node_id) {
+            truncate(partition, gap)?;
+        } else if !known.has_leader() {
             return Ok(());
         }
 
-        let mut done = KvBatch::default();
-        for (key, slot) in logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)) {
-            let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
-            if !known.is_complete_without(node) || known.isr.contains(&node) || known.elr.contains(&node) {
-                self.0.lock().insert(key);
-                continue;
-            }
-
-            let topic = image.topic_name(&key.0);
-            tracing::info!(
-                topic,
-                partition = key.1,
-                offset = gap,
-                "fetching the repaired log again from its first gap"
-            );
-            logs.open_log(&slot, Arc::default(), Arc::new(NoopObserver))?.truncate(*gap)?;
-            rows::delete_first_gap(&mut done, slot.plog);
+        // From now on other replicas may copy its gaps, and it may have their only later records.
+        if let Some(slot) = shared.logs.slot(partition.key()) {
+            let mut batch = KvBatch::default();
+            rows::delete_first_gap(&mut batch, slot.plog);
+            slot.dir.rows()?.write(batch, true)?;
         }
-
-        if done.is_empty() { Ok(()) } else { kv.write(done, true) }
+        self.0.lock().remove(&partition.key());
+        Ok(())
     }
+}
 
-    /// Call it before the log leads. The other replicas then copy its gaps, and it may have their only later records.
-    pub fn accept(&self, logs: &LogManager, key: PartitionKey) {
-        let mut pending = self.0.lock();
-        let Some(slot) = pending.get(&key).and_then(|key| logs.slot(*key)) else { return };
+fn truncate(partition: &Partition, gap: i64) -> Result<(), StoreError> {
+    let topic = partition.topic();
+    let offset = gap.max(partition.local_start_offset());
+    tracing::info!(%topic, partition = partition.index(), offset, "fetching the repaired log again from its first gap");
 
-        let mut batch = KvBatch::default();
-        rows::delete_first_gap(&mut batch, slot.plog);
-        match slot.dir.rows().and_then(|rows| rows.write(batch, true)) {
-            Ok(()) => _ = pending.remove(&key),
-            Err(error) => {
-                tracing::warn!(topic = %key.0, partition = key.1, %error, "failed to accept a repaired log's gaps")
-            }
-        }
-    }
+    let dir = partition.log_dir();
+    let _no_checkpoint = dir.checkpointing().lock();
+    let truncated = partition.log().truncate(offset);
+    partition.after_truncation();
+    truncated
 }
