@@ -13,8 +13,8 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, files_with, label, millrace, read_from, set_on, single_node, start,
-    start_with, value, wait_logged, write,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, configure, files_with, label, millrace, read_from, set_on,
+    single_node, start, start_with, value, wait_logged, write,
 };
 use crate::transactions::producer;
 
@@ -75,17 +75,19 @@ fn an_unclean_election_loses_nothing_that_was_uploaded() -> Result<()> {
     check(&cluster, TOPIC, 0..3_100)
 }
 
-#[test]
-fn an_unclean_leader_ends_the_uploaded_transactions_whose_markers_it_lacks() -> Result<()> {
+fn begin(producer: &BaseProducer, value: &str) -> Result<()> {
+    producer.begin_transaction()?;
+    producer.send(BaseRecord::<(), _>::to(TOPIC).payload(value)).map_err(|(error, _)| error)?;
+    Ok(producer.flush(TIMEOUT)?)
+}
+
+/// Broker 2 is stopped, and lacks the markers of two uploaded transactions. Also returns the producers of the aborted
+/// transaction and of an open one.
+fn without_markers() -> Result<(Dir, Cluster, [BaseProducer; 2])> {
     let plan = Plan::split(Peer::Millrace, 3, 1).set("transaction.state.log.num.partitions", "1");
-    let (_bucket, mut cluster) = start(plan)?;
+    let (bucket, mut cluster) = start(plan)?;
     let configs = vec![COPIED[0], ("unclean.leader.election.enable", "true"), ("min.insync.replicas", "1")];
     cluster.create(&NewTopic { name: TOPIC, partitions: -1, replicas: -1, assignment: vec![vec![1, 2]], configs })?;
-    let begin = |producer: &BaseProducer, value: &str| {
-        producer.begin_transaction()?;
-        producer.send(BaseRecord::<(), _>::to(TOPIC).payload(value)).map_err(|(error, _)| error)?;
-        anyhow::Ok(producer.flush(TIMEOUT)?)
-    };
 
     // The open transaction keeps the other two's markers out of the bucket.
     let [aborting, committing, open] = ["a", "c", "o"].map(|id| producer(&cluster, id, "600000").unwrap());
@@ -98,7 +100,44 @@ fn an_unclean_leader_ends_the_uploaded_transactions_whose_markers_it_lacks() -> 
     cluster.wait("the upload", TIMEOUT, |cluster| {
         Ok((cluster.query_offset(TOPIC, 0, LATEST_TIERED)?.offset == 1).then_some(()))
     })?;
+    Ok((bucket, cluster, [aborting, open]))
+}
 
+fn turn_off(cluster: &Cluster) -> Result<()> {
+    configure(cluster, &["set", "topic", TOPIC, "remote.log.delete.on.disable=true", "remote.storage.enable=false"])
+}
+
+#[test]
+fn an_unclean_leader_ends_the_uploaded_transactions_whose_markers_it_lacks() -> Result<()> {
+    let (_bucket, cluster, producers) = without_markers()?;
+    check_markers_after_election(cluster, producers)
+}
+
+#[test]
+fn an_unclean_leader_gets_its_markers_while_tiering_is_turned_off() -> Result<()> {
+    let (_bucket, cluster, producers) = without_markers()?;
+    turn_off(&cluster)?;
+    check_markers_after_election(cluster, producers)
+}
+
+#[test]
+fn a_leader_that_lacks_only_markers_keeps_its_log_if_tiering_is_turned_off_without_the_bucket() -> Result<()> {
+    let (bucket, mut cluster, _producers) = without_markers()?;
+    // The last tiered topic would have to stay, because the bucket has the transaction state.
+    cluster.create_topic("other", 1, 1, &COPIED)?;
+    cluster.kill9(1)?;
+    fs::remove_dir_all(bucket.path())?;
+    cluster.start_node(2)?;
+    turn_off(&cluster)?;
+
+    assert_eq!(cluster.query_offset(TOPIC, 0, LATEST)?.offset, 3);
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
+    let records = read_from(&cluster, TOPIC, Offset::Beginning, "read_uncommitted")?;
+    assert!(records.iter().map(|record| &record.value).eq(["aborted", "committed", "open"]));
+    Ok(())
+}
+
+fn check_markers_after_election(mut cluster: Cluster, [aborting, open]: [BaseProducer; 2]) -> Result<()> {
     cluster.kill9(1)?;
     cluster.start_node(2)?;
     assert_eq!(cluster.query_offset(TOPIC, 0, LATEST)?.offset, 5, "three records and two markers");

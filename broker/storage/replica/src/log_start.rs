@@ -236,9 +236,7 @@ impl Partition {
     /// Whether a transaction is open here although the bucket has its outcome, as after an unclean election.
     fn lacks_markers(&self, head: &RemoteHead) -> Result<bool, StoreError> {
         let is_marked = self.shared().pending.marked.lock().get(&self.key()) == Some(&self.leader_epoch());
-        // Turning tiering off must not need the bucket.
-        let is_disabling = self.shared().image().tiering().is_disabling(&self.topic_id());
-        if head.root.is_none() || is_marked || is_disabling || self.has_marker_writer(head) {
+        if head.root.is_none() || is_marked || self.has_marker_writer(head) {
             return Ok(false);
         }
 

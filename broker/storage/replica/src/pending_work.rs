@@ -93,6 +93,7 @@ impl PendingWork {
     pub fn forget(&self, key: &PartitionKey) {
         self.uploads.lock().unreadable.remove(key);
         self.rebuilds.lock().remove(key);
+        self.marked.lock().remove(key);
         self.seeds.lock().remove(key);
         self.starts.lock().remove(key);
         self.expiries.lock().remove(key);

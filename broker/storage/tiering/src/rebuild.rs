@@ -22,7 +22,12 @@ pub async fn run(
     now_ms: i64,
 ) -> Result<(), TieringError> {
     if rebuild.is_leader {
-        return rebuild_leader(objects, replicas, rebuild, now_ms).await;
+        let outcome = rebuild_leader(objects, replicas, rebuild, now_ms).await;
+        // Turning tiering off must not need the bucket. The transactions then stay open, as in any other topic.
+        if outcome.is_err() && rebuild.is_disabling() && replicas.lead_after_markers(rebuild, &[], now_ms)? {
+            return Ok(());
+        }
+        return outcome;
     }
 
     rebuild_follower(objects, replicas, rebuild, now_ms).await.inspect_err(|_| replicas.follow_without_bucket(rebuild))

@@ -6,6 +6,7 @@ use millrace_log::PartitionKey;
 use millrace_metadata::config::RemoteConfig;
 use millrace_metadata::features::{LOCAL_STARTS, MILLRACE_VERSION, ONE_HISTORY};
 use millrace_metadata::replica_logs::{LogReport, LogStatus};
+use millrace_metadata::tiering::RemoteHead;
 use millrace_metadata::{Image, NodeId, PartitionImage};
 use millrace_store::StoreError;
 
@@ -99,7 +100,7 @@ impl Partition {
 
         let offset = if known.isr.contains(&node) && (self.is_leader() || self.is_follower()) {
             self.local_start_offset()
-        } else if self.must_start_from_bucket(image, known) {
+        } else if self.must_start_from_bucket(image, known, head).ok()? {
             let end = head.restore.map_or(head.end, |restore| restore.end.max(head.end));
             if known.leader == node {
                 self.skip_empty_log_to(end).ok()?;
@@ -142,15 +143,22 @@ impl Partition {
     }
 
     /// Such a replica keeps no history, and must not be awaited: the bucket may be gone for good.
-    fn must_start_from_bucket(&self, image: &Image, known: &PartitionImage) -> bool {
+    fn must_start_from_bucket(
+        &self,
+        image: &Image,
+        known: &PartitionImage,
+        head: &RemoteHead,
+    ) -> Result<bool, StoreError> {
         if known.leader == self.shared().node_id {
-            return self.shared().pending.rebuilds.lock().get(&self.key()) == Some(&known.leader_epoch);
+            let awaits_bucket = self.shared().pending.rebuilds.lock().get(&self.key()) == Some(&known.leader_epoch);
+            // A log that lacks only markers stays.
+            return Ok(awaits_bucket && !self.continues(head)?);
         }
 
         let leader = image.tiering().local_starts(self.key()).of(known.leader);
-        leader.is_some_and(|leader| {
+        Ok(leader.is_some_and(|leader| {
             leader.partition_epoch == known.partition_epoch && self.log_end_offset() < leader.offset
-        })
+        }))
     }
 
     /// Whether tiering ends once all replicas have the records from the log start offset on.

@@ -49,6 +49,11 @@ impl Rebuild {
             && image.partition_by_id(self.partition.key()).is_some_and(|known| known.adding.contains(&shared.node_id))
     }
 
+    /// Whether tiering is being turned off for the topic.
+    pub fn is_disabling(&self) -> bool {
+        self.partition.shared().image().tiering().is_disabling(&self.partition.topic_id())
+    }
+
     /// The offsets that the bucket is known to have lost.
     pub fn damage(&self) -> Option<Damage> {
         self.partition.shared().image().tiering().damage(self.partition.key())
