@@ -4,7 +4,7 @@
 //! that block earlier would only make its consumer download it again. Ages are measured by the [`ReadClock`].
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millrace_log::PartitionKey;
@@ -38,6 +38,8 @@ const CONTENDED_FOR: Duration = Duration::from_secs(1);
 const ROOM_WAIT: Duration = MAX_STEP;
 /// How often the queue checks for room. Meanwhile the other loads of the same fetch join it.
 const ROOM_POLL: Duration = Duration::from_millis(10);
+/// A block that is not used during one such interval of real time is dropped, so that the memory of a replay returns.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(300);
 
 /// `None` until the load has ended.
 pub type Load = watch::Receiver<Option<Result<(), TieringError>>>;
@@ -65,6 +67,7 @@ struct Slot {
     used: Duration,
     /// A read has taken its last batch.
     is_finished: bool,
+    is_used_since_sweep: bool,
     /// How many blocks to read ahead of this one. 0 if only lag queries have asked for it.
     window: usize,
 }
@@ -93,6 +96,8 @@ struct Slots {
     queue: LoadQueue<WaitingLoad>,
     last_start: Duration,
     contended_until: Duration,
+    /// A task runs [`sweep`].
+    is_swept: bool,
 }
 
 impl Slots {
@@ -104,12 +109,24 @@ impl Slots {
         let slot = self.slots.get_mut(&location)?;
         slot.window = slot.window.max(window);
         slot.used = self.clock.now();
+        slot.is_used_since_sweep = true;
         Some(slot)
     }
 
     fn remove(&mut self, location: Location) {
         if self.slots.remove(&location).is_some() {
             self.bytes -= weight(location);
+        }
+    }
+
+    fn remove_idle(&mut self) {
+        let idle = self.slots.iter().filter(|(_, slot)| slot.block.is_some() && !slot.is_used_since_sweep);
+        for location in Vec::from_iter(idle.map(|(location, _)| *location)) {
+            self.remove(location);
+        }
+
+        for slot in self.slots.values_mut() {
+            slot.is_used_since_sweep = false;
         }
     }
 
@@ -137,6 +154,21 @@ impl Slots {
             self.remove(location);
         }
         true
+    }
+}
+
+/// Drops idle blocks until the cache is empty.
+async fn sweep(cache: Weak<BlockCache>) {
+    loop {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
+        let Some(cache) = cache.upgrade() else { return };
+
+        let mut slots = cache.slots.lock();
+        slots.remove_idle();
+        if slots.slots.is_empty() {
+            slots.is_swept = false;
+            return;
+        }
     }
 }
 
@@ -259,8 +291,19 @@ impl BlockCache {
         slots.bytes += weight(location);
         slots.slots.insert(
             location,
-            Slot { block: None, load: load.clone(), loaded: now, used: now, is_finished: false, window },
+            Slot {
+                block: None,
+                load: load.clone(),
+                loaded: now,
+                used: now,
+                is_finished: false,
+                is_used_since_sweep: true,
+                window,
+            },
         );
+        if !std::mem::replace(&mut slots.is_swept, true) {
+            tokio::spawn(sweep(Arc::downgrade(self)));
+        }
 
         let cache = self.clone();
         tokio::spawn(async move { done.send_replace(Some(cache.fill(location).await)) });

@@ -54,7 +54,7 @@ impl Bucket for SlowBucket {
 
 pub struct Leader {
     replicas: Arc<ReplicaManager>,
-    reader: Reader,
+    pub reader: Reader,
     bucket: Arc<SlowBucket>,
     cache_bytes: usize,
     fetched_bytes: AtomicUsize,

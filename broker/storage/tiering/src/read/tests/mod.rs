@@ -69,6 +69,21 @@ async fn a_fast_consumer_does_not_wait_for_each_block() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_memory_of_a_replay_returns_but_a_slow_consumer_keeps_its_blocks() {
+    let leader = Leader::new(256, 2, 8).await;
+
+    for partition in 0..2 {
+        // Over half an hour.
+        leader.consumer(partition..partition + 1, MIB / 8).replay(0.004).await;
+        assert!(leader.reader.cached_bytes() > 0);
+
+        sleep(Duration::from_secs(601)).await;
+        assert_eq!(leader.reader.cached_bytes(), 0);
+    }
+    check_downloads(&[leader.downloads_per_byte()]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn partitions_take_turns() {
     const TWO_BLOCKS: i64 = 32;
 
