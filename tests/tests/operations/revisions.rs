@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, free_port};
 
 use super::{TIMEOUT, attempt, create_on, run, wait_for_output, write_backlog};
 
@@ -33,6 +33,27 @@ fn a_broker_with_a_new_disk_never_serves_without_the_authorizer() -> Result<()> 
     cluster.start_node(3)?;
 
     let (code, output) = attempt(&cluster, 3, "topic delete payroll --yes")?;
+    assert_eq!(code, 4, "{output}");
+    Ok(())
+}
+
+#[test]
+fn a_broker_that_a_rollout_has_changed_keeps_the_authorizer_on_a_new_disk() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    create_on(&mut cluster, "payroll", &[1, 2, 3])?;
+    run(&cluster, &format!("configuration create p -c {AUTHORIZER} -c allow.everyone.if.no.acl.found=true"))?;
+
+    // Its own maintenance delays no broker, so the rollout stops at broker 2.
+    run(&cluster, "broker maintenance start 1")?;
+    run(&cluster, "configuration apply p --no-wait")?;
+    cluster.wait("the turn of broker 2", TIMEOUT, |cluster| {
+        Ok(attempt(cluster, 2, "operation describe 1")?.1.contains("changed").then_some(()))
+    })?;
+    run(&cluster, "acl add alice read topic payroll")?;
+
+    replace_disk(&mut cluster, 1)?;
+    cluster.start_node(1)?;
+    let (code, output) = attempt(&cluster, 1, "topic delete payroll --yes")?;
     assert_eq!(code, 4, "{output}");
     Ok(())
 }
@@ -139,4 +160,20 @@ fn a_change_of_retention_is_compared_with_each_brokers_file() -> Result<()> {
     cluster.create_topic("orders", 1, 2, &[("retention.ms", "432000000")])?;
     assert_asks(&cluster, "topic alter orders --delete-config retention.ms", "becomes 259200000,");
     Ok(())
+}
+
+#[test]
+fn an_unreachable_broker_does_not_prevent_a_change_of_retention() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 1);
+    let plan = plan.set_on(2, "advertised.listeners", &format!("PLAINTEXT://127.0.0.1:{}", free_port()?));
+    let mut cluster = plan.prepare()?;
+    cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait("both brokers", TIMEOUT, |cluster| {
+        Ok((cluster.on_any_broker(|conn| conn.brokers())?.len() == 2).then_some(()))
+    })?;
+    run(&cluster, "topic create orders -r 1")?;
+
+    assert_asks(&cluster, "topic alter orders -c retention.ms=1h", "becomes 3600000,");
+    run(&cluster, "topic alter orders -c retention.ms=30d")?;
+    run(&cluster, "config set cluster log.retention.ms=30d").map(drop)
 }

@@ -3,9 +3,9 @@
 //! A new broker has no copy of the revision, nor has one with a replaced disk. A restored disk has an older one.
 
 use millrace_config::LiveConfig;
-use millrace_metadata::Image;
 use millrace_metadata::named_config::display_revision;
-use millrace_metadata::operation::OperationKind;
+use millrace_metadata::operation::{OperationKind, OperationState, StepState};
+use millrace_metadata::{Image, NodeId};
 
 use super::local_copy::{EXITED_DURING_TRIAL, LocalRevision, StoredRevision};
 use crate::error::StartError;
@@ -14,15 +14,22 @@ use crate::error::StartError;
 ///
 /// # Errors
 /// The broker cannot start with the revision, or must restart for it; see [`LocalRevision::awaits_restart`].
-pub fn require_revision(live: &LiveConfig, image: &Image) -> Result<(), StartError> {
+pub fn require_revision(live: &LiveConfig, image: &Image, node_id: NodeId) -> Result<(), StartError> {
     let mut copy = LocalRevision::read(&live.current())?;
 
-    // During a rollout, the brokers run either revision.
-    let applied = image.configurations().applied().current.as_ref();
-    let rollout = image.operations().open().and_then(|operation| match &operation.kind {
-        OperationKind::Apply { to } if operation.started_ms != 0 => Some(to.as_ref()),
-        _ => None,
-    });
+    // During a rollout, a broker may run either revision, unless the rollout has finished with it.
+    let mut applied = image.configurations().applied().current.as_ref();
+    let mut rollout = None;
+    if let Some(operation) = image.operations().open().filter(|operation| operation.started_ms != 0)
+        && let OperationKind::Apply { to } = &operation.kind
+    {
+        rollout = Some(to.as_ref());
+        let own_step = operation.steps.iter().find(|step| step.broker == node_id);
+        if operation.state == OperationState::Running && own_step.is_some_and(|step| step.state == StepState::Changed) {
+            applied = to.as_ref();
+        }
+    }
+
     let mut permitted = rollout.into_iter().chain([applied]).map(|id| StoredRevision::of(image, id));
     if permitted.any(|revision| copy.is_equivalent(live.settings(), revision.as_ref())) {
         return Ok(());

@@ -294,8 +294,8 @@ async fn serve(
 
     // The broker stays fenced until its first heartbeat.
     let epoch = *handle.epoch.borrow();
-    let image = image_with_epoch(&base.controller, epoch).await?;
-    revisions::require_revision(&base.live, &image)?;
+    let image = within(base.deadline, image_with_epoch(&base.controller, epoch)).await?;
+    revisions::require_revision(&base.live, &image, base.replicas.node_id())?;
 
     let mut tasks = Tasks(Vec::new());
     tasks.critical("metadata-applier", applier.run(base.controller.images()));
