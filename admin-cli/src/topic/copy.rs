@@ -23,7 +23,7 @@ use super::copy_settings::CopySettings;
 use super::copy_tombstones::TombstoneWindow;
 use super::offset_map::{Checkpoint, OffsetMap};
 use crate::command::{Cx, Example, Subcommand, example};
-use crate::error::{Error, check};
+use crate::error::{Error, Exit, check};
 use crate::output::{Page, Progress, Render};
 use crate::records::Codec;
 use crate::terminal::DryRun;
@@ -219,8 +219,12 @@ impl Copy {
         settings: &CopySettings,
         dry_run: bool,
     ) -> Result<bool, Error> {
-        // Listing the moves needs a right on the cluster, which copying does not.
-        let moves = moving(client).await.unwrap_or_default();
+        let moves = match moving(client).await {
+            Ok(moves) => moves,
+            // Listing the moves needs a right on the cluster, which copying does not.
+            Err(error) if error.exit() == Exit::NotPermitted || error.is_unsupported() => Vec::new(),
+            Err(error) => return Err(error),
+        };
         let replicas = placed(source, &moves).iter().map(|partition| partition.replicas.len()).max();
         let wanted = NewTopic {
             name: self.to.clone(),

@@ -1,7 +1,7 @@
 //! Maps partitions to logs across the log directories, places new logs and deletes orphaned ones. Kafka:
 //! `LogManager.scala`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -433,11 +433,17 @@ fn scan_dir(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Resu
     let rows = dir.rows()?;
     let mut stale = Vec::new();
     let mut assigned = Vec::new();
-    for (plog, assignment) in rows::scan_assignments(&*rows)? {
+    let assignments = rows::scan_assignments(&*rows)?;
+    let current = assignments.iter().filter(|(_, assignment)| assignment.role == Role::Current);
+    let current = BTreeSet::from_iter(current.map(|(_, assignment)| (assignment.topic, assignment.partition)));
+
+    for (plog, assignment) in assignments {
         assigned.push(plog);
         let slot = Slot { dir: dir.clone(), plog, generation: assignment.generation };
         let key = (assignment.topic, assignment.partition);
         match (assignment.role, slots.get(&key)) {
+            // An unfinished replacement begins again by itself.
+            (Role::Future, _) if current.contains(&key) => stale.push(slot),
             (Role::Future, _) => {
                 let (topic_id, partition) = key;
                 tracing::warn!(%topic_id, partition, "the restart cancelled a move to another log directory");
