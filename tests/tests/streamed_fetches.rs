@@ -84,7 +84,8 @@ fn response_memory(http_port: u16) -> Result<u64> {
 
 /// Requires these record numbers from each partition, in order. Returns the consumer's errors.
 fn consume(mut config: ClientConfig, mut expected: [Vec<u64>; PARTITIONS as usize]) -> Result<Vec<String>> {
-    let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
+    config.set("group.id", "unused").set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = config.set("check.crcs", "true").create()?;
     let mut all = TopicPartitionList::new();
     for partition in 0..PARTITIONS {
         all.add_partition_offset(TOPIC, partition, Offset::Beginning)?;

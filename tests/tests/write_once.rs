@@ -63,7 +63,8 @@ fn large_batches_survive_kills_during_ingestion() -> Result<()> {
     let broker = Broker::start(&spec)?;
     assert_eq!(store_format(&spec.data_dir())?, "millrace-store 3");
 
-    let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
+    config.set("group.id", "unused").set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = config.set("check.crcs", "true").create()?;
     let mut all = TopicPartitionList::new();
     (0..PARTITIONS as i32).try_for_each(|partition| all.add_partition_offset(TOPIC, partition, Offset::Beginning))?;
     consumer.assign(&all)?;
@@ -114,7 +115,8 @@ fn a_slow_disk_changes_its_segments_with_the_load_and_keeps_every_record() -> Re
     broker.kill9()?;
     broker = Broker::start(&spec)?;
 
-    let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
+    config.set("group.id", "unused").set("enable.auto.commit", "false");
+    let consumer: BaseConsumer = config.set("check.crcs", "true").create()?;
     let mut all = TopicPartitionList::new();
     all.add_partition_offset(TOPIC, 0, Offset::Beginning)?;
     consumer.assign(&all)?;
@@ -185,7 +187,8 @@ impl SmallBatches {
 
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", broker.addr()).set("group.id", "unused").set("check.crcs", "true");
-        let consumer: BaseConsumer = config.create()?;
+        // An automatic commit would end a poll without a record.
+        let consumer: BaseConsumer = config.set("enable.auto.commit", "false").create()?;
         let mut all = TopicPartitionList::new();
         (0..Self::PARTITIONS)
             .try_for_each(|partition| all.add_partition_offset(TOPIC, partition, Offset::Beginning))?;
@@ -194,7 +197,8 @@ impl SmallBatches {
         let values: HashSet<Vec<u8>> = Self::values().into_iter().map(String::into_bytes).collect();
         let mut next_offsets = [0; Self::PARTITIONS as usize];
         for _ in 0..Self::RECORDS {
-            let record = consumer.poll(TIMEOUT).context("a record is missing")??;
+            let missing = || format!("{:?} lacks records after the offsets {next_offsets:?}", spec.binary);
+            let record = consumer.poll(TIMEOUT).with_context(missing)??;
             let next = &mut next_offsets[record.partition() as usize];
             assert_eq!(record.offset(), *next);
             assert!(record.payload().is_some_and(|value| values.contains(value)), "record {next} differs");

@@ -107,6 +107,11 @@ pub fn elect_unclean_after_an_upgrade(previous: &Path) -> Result<()> {
 
     // Each broker must register with this release. They never run together, so broker 3 stays behind.
     cluster.restart(2)?;
+    for topic in ["__consumer_offsets", STATE] {
+        cluster.wait("broker 1 in the ISR", TIMEOUT, |cluster| {
+            Ok(cluster.leaders(topic)?[0].isr.contains(&1).then_some(()))
+        })?;
+    }
     cluster.stop(2)?;
     cluster.start_node(3)?;
     let warning = "share groups skip new records after an unclean election";
