@@ -44,8 +44,7 @@ impl IssuedIds {
         let raise = |floor: i32, stored_highest: i32, found_highest: i32| {
             if self.epoch < leadership.history_start {
                 // The abandoned history has issued ids that nothing here knows. The epoch has followed the clock.
-                let skipped = epoch - self.epoch;
-                let gap = if skipped < ROLLBACK_EPOCH_GAP { skipped + ROLLBACK_EPOCH_GAP } else { skipped };
+                let gap = (epoch - self.epoch).saturating_add(ROLLBACK_EPOCH_GAP);
                 floor.max(stored_highest).max(found_highest).saturating_add(gap)
             } else if self.topic != topic || found.sum < self.totals.sum {
                 floor.max(stored_highest)
@@ -143,8 +142,8 @@ mod tests {
         assert_eq!(floor(topic, 4, 12), 0, "a clean election");
         assert_eq!(floor(topic, 4, 11), 9, "a small context has lost an id");
         assert_eq!(floor(TopicId::from_random([2; 16]), 0, 12), 9, "a new topic");
-        assert_eq!(floor(topic, 50_003, 12), 50_009, "a restore");
-        assert_eq!(floor(topic, 50_103, 12), 50_109, "the same restore, later");
+        assert_eq!(floor(topic, 50_003, 12), 60_009, "a restore");
+        assert_eq!(floor(topic, 50_103, 12), 60_109, "the same restore, later");
         assert_eq!(floor(topic, 103, 12), 10_109, "a restore soon after another");
 
         let compacted = stored.under(leadership(topic, 3), IdTotals { highest: 8, sum: 11, ..totals }, 22);
@@ -171,9 +170,9 @@ mod tests {
         for (issued_high, found, epoch, expected, event) in [
             (i32::MAX, [8, i32::MAX], 4, [Some(10), None], "a low id is lost"),
             (i32::MAX, [9, 0], 4, [Some(10), Some(10)], "the import is lost"),
-            (i32::MAX - 1, [9, i32::MAX - 1], 50_003, [Some(50_010), None], "a restore near the end"),
+            (i32::MAX - 1, [9, i32::MAX - 1], 50_003, [Some(60_010), None], "a restore near the end"),
             (HIGH + 1, [9, HIGH], 4, [Some(10), Some(HIGH + 2)], "a high id is lost"),
-            (HIGH, [9, HIGH], 50_003, [Some(50_010), Some(HIGH + 50_001)], "a restore"),
+            (HIGH, [9, HIGH], 50_003, [Some(60_010), Some(HIGH + 60_001)], "a restore"),
         ] {
             let totals = with_max_ids(&[(".", 9), (".high", issued_high)]).id_totals(&[]);
             let stored = IssuedIds { topic: topic.to_string(), epoch: 3, totals, offset: 20, ..IssuedIds::default() };
