@@ -2,6 +2,7 @@
 
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::features::{self, BUCKET_LEASES, TIERED_STORAGE};
+use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::{
     BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand,
 };
@@ -122,13 +123,16 @@ fn commit(image: &Image, node: NodeId, claim: BucketClaim, update: &HeadUpdate) 
 
     // Any broker may move the records of a partition without a leader to other objects.
     let keeps_end = current.zip(update.head.as_ref()).is_some_and(|(current, head)| head.end == current.end);
-    let may_commit = partition.leader == node || (!partition.has_leader() && keeps_end);
+    // A takeover gives up the lost records that the leader of an internal partition waits for.
+    let gives_up =
+        update.head.is_none() && claim.is_rolled_back && partition.recovering && is_service_state(&topic.name);
+    let may_commit = partition.leader == node || (!partition.has_leader() && keeps_end) || gives_up;
 
     let is_current = may_commit
         && partition.leader_epoch == update.leader_epoch
         && current.map_or(NO_HEAD, |head| head.version) == update.expected
         && update.generation.is_none_or(|generation| claim.is_open(generation));
-    if !is_current || update.head.is_some() != image.is_uploaded(&topic.name) {
+    if !is_current || (update.head.is_some() != image.is_uploaded(&topic.name) && !gives_up) {
         return None;
     }
 

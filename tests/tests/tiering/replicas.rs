@@ -13,7 +13,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{Offset, TopicPartitionList};
 
 use super::fixture::{
-    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, configure, files_with, label, millrace, read_from, set_on,
+    COPIED, EVICTED, TIMEOUT, TOPIC, check, client, configure, confirm, files_with, label, millrace, read_from, set_on,
     single_node, start, start_with, value, wait_logged, write,
 };
 use crate::transactions::producer;
@@ -149,6 +149,57 @@ fn check_markers_after_election(mut cluster: Cluster, [aborting, open]: [BasePro
         let records = read_from(cluster, TOPIC, Offset::Beginning, "read_committed")?;
         Ok(records.iter().map(|record| &record.value).eq(["committed", "open", "later"]).then_some(()))
     })
+}
+
+fn wait_in_bucket(cluster: &mut Cluster, bucket: &Dir, text: &str) -> Result<()> {
+    cluster.wait("the upload", TIMEOUT, |_| Ok(files_with(&bucket.path().join("data"), text).pop().map(drop)))
+}
+
+/// The bucket loses `folder`, and then the coordinator's only replica that has the second transaction is lost.
+fn gives_up_the_lost_transaction_state(folder: &str) -> Result<()> {
+    const STATE: &str = "__transaction_state";
+
+    let plan = Plan::split(Peer::Millrace, 2, 1)
+        .set("transaction.state.log.num.partitions", "1")
+        .set("transaction.state.log.replication.factor", "2")
+        .set("transaction.state.log.min.isr", "1");
+    let (bucket, mut cluster) = start(plan)?;
+    let assignment = vec![vec![1]];
+    cluster.create(&NewTopic { name: "other", partitions: -1, replicas: -1, assignment, configs: COPIED.to_vec() })?;
+    drop(producer(&cluster, "first", "600000")?);
+    cluster.wait_in_sync(STATE, TIMEOUT)?;
+
+    cluster.stop(2)?;
+    drop(producer(&cluster, "second", "600000")?);
+    wait_in_bucket(&mut cluster, &bucket, "second")?;
+    cluster.stop(1)?;
+    fs::remove_dir_all(bucket.path().join(folder))?;
+    cluster.start_node(2)?;
+    confirm(&cluster, &["leader", "elect", STATE, "--unclean"])?;
+
+    let refusal = cluster.wait("the loss", TIMEOUT, |cluster| Ok(confirm(cluster, &["backup", "take-over"]).err()))?;
+    assert!(refusal.to_string().contains("--accept-loss"), "{refusal}");
+    let report = confirm(&cluster, &["backup", "take-over", "--accept-loss"])?;
+    assert!(report.contains("__transaction_state-0 between offsets 0 and"), "{report}");
+
+    cluster.create_topic(TOPIC, 1, 1, &[("min.insync.replicas", "1")])?;
+    let successor = producer(&cluster, "third", "600000")?;
+    begin(&successor, "later")?;
+    successor.commit_transaction(TIMEOUT)?;
+    wait_in_bucket(&mut cluster, &bucket, "third")?;
+
+    cluster.start_node(1)?;
+    cluster.wait_in_sync(STATE, TIMEOUT)
+}
+
+#[test]
+fn a_takeover_lets_a_coordinator_continue_without_its_lost_records() -> Result<()> {
+    gives_up_the_lost_transaction_state("data")
+}
+
+#[test]
+fn a_takeover_lets_a_coordinator_continue_without_its_lost_bucket() -> Result<()> {
+    gives_up_the_lost_transaction_state("")
 }
 
 /// A stopped node with 3,000 uploaded records, one of which is damaged on its disk.

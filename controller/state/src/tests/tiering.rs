@@ -242,6 +242,30 @@ fn the_last_tiered_topic_stays_while_an_internal_one_may_need_the_bucket() {
     assert_eq!(delete(&mut cluster, "t"), None);
 }
 
+#[test]
+fn only_a_takeover_removes_a_head_and_only_of_a_recovering_internal_partition() {
+    for (name, recovering, is_rolled_back, is_removed) in [
+        (TRANSACTION_STATE, true, true, true),
+        (TRANSACTION_STATE, true, false, false),
+        (TRANSACTION_STATE, false, true, false),
+        ("t", true, true, false),
+    ] {
+        let mut cluster = tiered_on(&[1]);
+        cluster.assigned(TRANSACTION_STATE, &[1]);
+        assert!(upload_to(&mut cluster, name, 10));
+
+        let topic = cluster.image.topic_id(name).unwrap();
+        let delta = PartitionDelta { recovering: Some(recovering), ..PartitionDelta::default() };
+        cluster.image.apply(&Record::PartitionChange { topic, index: 0, delta: Box::new(delta) });
+        let claim = BucketClaim { is_rolled_back, ..claim(&cluster) };
+        cluster.commit_records(vec![Record::BucketClaim(Box::new(claim))]);
+
+        let update = HeadUpdate { head: None, generation: None, ..upload(&cluster, name, 10) };
+        commit(&mut cluster, 2, update);
+        assert_eq!(head(&cluster, name).is_none(), is_removed, "{name} {recovering} {is_rolled_back}");
+    }
+}
+
 /// The cases of Kafka's `LogConfig.validateTopicLogConfigValues`.
 #[test]
 fn local_retention_must_fit_the_total_retention() {

@@ -219,8 +219,8 @@ fn waiting_leaders(report: &TieringReport) -> Option<Finding> {
     let waiting = report.replicas().filter(|(_, replica)| replica.retained_for == AWAITS_BUCKET);
     let names = some(waiting.map(|(id, replica)| format!("{} on broker {id}", name(replica))));
     let what = format!("leaders lack uploaded records, and serve nothing until they have read the bucket: {names}");
-    let remedy =
-        "This is brief after a restore or an unclean election. If it lasts, make the bucket readable for them.";
+    let remedy = "This is brief after a restore or an unclean election. If it lasts, make the bucket readable for them. \
+        If the records are lost, turn tiering off for the topic, or for an internal one run `millrace backup take-over`.";
     (!names.is_empty()).then(|| Finding::new(Severity::Problem, what, remedy))
 }
 
