@@ -40,8 +40,12 @@ def upgrade_from(release: str) -> list[Result]:
     if not release.startswith(FIRST_RELEASE):
         return nextest("--workspace", "--ignore-default-filter", "-E", UPGRADE)
 
-    results = nextest("--workspace", "--ignore-default-filter", "-E", f"{UPGRADE} - test(/::positions_/)")
-    return [*results, Result("own", "upgrade::full::positions_*", "skip", "0.1.0 has no AWS APIs")]
+    results = nextest("--workspace", "--ignore-default-filter", "-E", f"{UPGRADE} - test(/::(positions|share)_/)")
+    return [
+        *results,
+        Result("own", "upgrade::full::positions_*", "skip", "0.1.0 has no AWS APIs"),
+        Result("own", "upgrade::full::share_*", "skip", "0.1.0 has no share groups"),
+    ]
 
 
 def simulation() -> list[Result]:
