@@ -163,17 +163,16 @@ fn a_change_of_retention_is_compared_with_each_brokers_file() -> Result<()> {
 }
 
 #[test]
-fn an_unreachable_broker_does_not_prevent_a_change_of_retention() -> Result<()> {
-    let plan = Plan::split(Peer::Millrace, 2, 1);
+fn the_retention_of_an_unreachable_broker_is_not_lowered_silently() -> Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 1).set_on(2, "log.retention.hours", "8760");
     let plan = plan.set_on(2, "advertised.listeners", &format!("PLAINTEXT://127.0.0.1:{}", free_port()?));
     let mut cluster = plan.prepare()?;
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
     cluster.wait("both brokers", TIMEOUT, |cluster| {
         Ok((cluster.on_any_broker(|conn| conn.brokers())?.len() == 2).then_some(()))
     })?;
-    run(&cluster, "topic create orders -r 1")?;
 
-    assert_asks(&cluster, "topic alter orders -c retention.ms=1h", "becomes 3600000,");
-    run(&cluster, "topic alter orders -c retention.ms=30d")?;
-    run(&cluster, "config set cluster log.retention.ms=30d").map(drop)
+    let (code, output) = attempt(&cluster, 1, "config set cluster log.retention.ms=30d")?;
+    assert!(code == 3 && output.contains("(broker 2)"), "{output}");
+    Ok(())
 }

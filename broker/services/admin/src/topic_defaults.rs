@@ -5,7 +5,7 @@ use millrace_metadata::config::topic;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
 use crate::config_sources::{Setting, Source, settings};
-use crate::error::{Error, Exit};
+use crate::error::Error;
 
 /// One topic setting on one broker, in the topic's unit. The levels are in order of precedence.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,19 +45,14 @@ pub fn dynamic_key(topic_key: &str) -> Option<&'static str> {
     topic::synonyms(topic_key).first().map(|(name, _)| *name)
 }
 
-/// Asks each reachable broker, because the cluster's settings do not show what `server.properties` has.
+/// Asks each running broker, because the cluster's settings do not show what `server.properties` has.
 pub async fn of_brokers(client: &Client, topic_key: &str) -> Result<Vec<(i32, TopicDefault)>, Error> {
     let names: Vec<String> = topic::synonyms(topic_key).iter().map(|(name, _)| (*name).to_owned()).collect();
     let mut defaults = Vec::new();
 
     for broker in client.brokers().await? {
         let resource = ConfigResource::new(ResourceKind::Broker, broker.id.to_string());
-        match settings(client, &resource, &names).await {
-            Ok(all) => defaults.push((broker.id, TopicDefault::of(&all, topic_key))),
-            // Like a stopped broker, it must not prevent a change that may be the remedy for its full disk.
-            Err(error) if error.exit() == Exit::Unreachable || error.is_timeout() => {}
-            Err(error) => return Err(error),
-        }
+        defaults.push((broker.id, TopicDefault::of(&settings(client, &resource, &names).await?, topic_key)));
     }
     Ok(defaults)
 }
